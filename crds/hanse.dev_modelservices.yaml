@@ -33,7 +33,7 @@ spec:
           jsonPath: .status.conditions[?(@.type=="Ready")].reason
         - name: Version
           type: string
-          jsonPath: .status.model.version
+          jsonPath: .status.versions
         - name: Replicas
           type: integer
           jsonPath: .status.replicas
@@ -720,6 +720,85 @@ spec:
                     - version
                     - uri
                   type: object
+                accepted:
+                  description: accepted is the last model that passed rollout at all edges. A new edge begins with
+                    it. Set by the hub.
+                  properties:
+                    training:
+                      description: training is the training that made it. At most 63 characters. Set by the hub.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    version:
+                      description: version is its version. At most 19 characters. Set by the hub.
+                      maxLength: 19
+                      minLength: 1
+                      pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
+                      type: string
+                    uri:
+                      description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                      maxLength: 2048
+                      type: string
+                    endpoint:
+                      description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by
+                        the hub.
+                      maxLength: 512
+                      type: string
+                    secretName:
+                      description: secretName is the Secret with the credentials of the store. At most 253 characters.
+                        Set by the hub.
+                      maxLength: 253
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                      type: string
+                    image:
+                      description: image is the image of its training's aggregator. At most 1024 characters. Set
+                        by the hub.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    clientImage:
+                      description: clientImage is the image of its training's clients. At most 1024 characters.
+                        Set by the hub.
+                      maxLength: 1024
+                      minLength: 1
+                      type: string
+                    dataset:
+                      description: dataset is its training's data set. At most 63 characters. Set by the hub.
+                      maxLength: 63
+                      minLength: 1
+                      pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
+                      type: string
+                    appDigest:
+                      description: appDigest is the SHA-256 of its training's packed app. At most 71 characters.
+                        Set by the hub.
+                      maxLength: 71
+                      pattern: ^sha256:[0-9a-f]{64}$
+                      type: string
+                    packageClaim:
+                      description: packageClaim is the claim with its app's wheels and files, if the app brings
+                        any. At most 256 characters. Set by the hub.
+                      maxLength: 256
+                      type: string
+                    metrics:
+                      description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
+                        Set by the hub.
+                      additionalProperties:
+                        maxLength: 32
+                        type: string
+                      maxProperties: 64
+                      type: object
+                  required:
+                    - training
+                    - version
+                    - uri
+                  type: object
+                versions:
+                  description: versions is the version in service, or each version with its places if they differ.
+                    At most 256 characters. Set by the hub.
+                  maxLength: 256
+                  type: string
                 clusters:
                   description: clusters are the selected edges. At most 1000 items. Set by the hub.
                   items:
@@ -746,6 +825,13 @@ spec:
                       version:
                         description: version is the version that answers; absent if none does. At most 19 characters.
                           Set by the hub.
+                        maxLength: 19
+                        minLength: 1
+                        pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
+                        type: string
+                      lastVersion:
+                        description: lastVersion is the version that answered last, while none does. At most 19
+                          characters. Set by the hub.
                         maxLength: 19
                         minLength: 1
                         pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$

@@ -67,6 +67,7 @@ HARMLESS: Mapping[str, str] = {
     "name": "A model service's own name selects no code. That of a training is a term.",
     "version": "It selects weights, which are input like the ServerApp's messages.",
     "rollout": "It selects which stored version answers.",
+    "needs_comparison": "It only keeps a version from answering.",
     "minimum_replicas": _SCALE,
     "maximum_replicas": _SCALE,
     "cpu_utilization": _SCALE,

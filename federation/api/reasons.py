@@ -386,6 +386,7 @@ class ModelServiceReason(Documented):
         "Pods with another model or other settings are starting; the older ones answer.",
     )
     STARTING = "Starting", "The first pods are starting."
+    REPAIRING = "Repairing", "An object of the service was deleted, and the hub creates it again."
     PODS_FAIL = "PodsFail", "Pods cannot start; see the message. Older pods continue to answer."
     IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The hub's operator does not allow the image."
     STORE_UNUSABLE = "StoreUnusable", "Pods cannot read the store of the model."
@@ -408,7 +409,7 @@ class ServingState(Documented):
     )
     STARTING = "Starting", "Its pods are starting. Pods with an earlier model answer meanwhile."
     WAITING_FOR_MODEL = "WaitingForModel", "Its client has not evaluated and stored the model yet."
-    REFUSED = "Refused", "The owner's policy does not allow it; the message names the rule."
+    REFUSED = "Refused", "The owner's policy does not allow it, or the dataset is missing; see the message."
     FAILED = "Failed", "Its pods cannot start; see the message."
     NOT_CONNECTED = "NotConnected", "The hub has no report, because the edge's agent is not connected."
     NOT_SUPPORTED = "NotSupported", "The edge's agent cannot serve models."

@@ -38,6 +38,9 @@ def of_pods(deployment: Mapping[str, Any], minimum: int, model_name: str, fault:
         return State(Progress.READY, Reason.SERVING, text)
     older_note = f" {available} older pods answer meanwhile." if available else ""
     is_late = is_current and conditions.get(status, "Progressing")["status"] == "False"
+    refusal = conditions.get(status, "ReplicaFailure")
+    if not fault and refusal["status"] == "True":
+        fault = f"The cluster does not create a pod: {refusal['message']}."
     if fault or is_late:
         why = fault or "Its pods do not start; see `kubectl describe pods`."
         return State(

@@ -16,6 +16,7 @@ _ANY = Change.ANY_TIME
 POD_LABEL = "hanse.dev/model-service"
 """The label of a service's pods. Its value is the service's name."""
 POD_PORT = 8080
+MAXIMUM_VERSIONS_CHARACTERS = 256
 
 VERSION_PATTERN = r"^[0-9]{1,9}(-[0-9]{1,9})?$"
 meta.PATTERN_WORDS[VERSION_PATTERN] = 'the name of a model\'s directory in its store, such as "20" or "20-2"'
@@ -290,6 +291,9 @@ class ServingCluster(ApiModel):
     version: Annotated[
         Version | None, Doc("is the version that answers; absent if none does.", Change.BY_HUB)
     ] = None
+    last_version: Annotated[
+        Version | None, Doc("is the version that answered last, while none does.", Change.BY_HUB)
+    ] = None
     message: Annotated[
         Annotated[str, Field(max_length=1024)] | None,
         Doc("is one sentence for people with the next step.", Change.BY_HUB),
@@ -314,6 +318,14 @@ class ModelServiceStatus(ApiModel):
     offered: Annotated[
         ModelInService | None, Doc("is the model that edges are asked to serve.", Change.BY_HUB)
     ] = None
+    accepted: Annotated[
+        ModelInService | None,
+        Doc("is the last model that passed rollout at all edges. A new edge begins with it.", Change.BY_HUB),
+    ] = None
+    versions: Annotated[
+        Annotated[str, Field(max_length=MAXIMUM_VERSIONS_CHARACTERS)] | None,
+        Doc("is the version in service, or each version with its places if they differ.", Change.BY_HUB),
+    ] = None
     clusters: Annotated[
         tuple[ServingCluster, ...],
         Field(max_length=training.MAXIMUM_CLUSTERS),
@@ -332,7 +344,7 @@ class ModelService(meta.Resource):
         columns=(
             meta.Column("Ready", '.status.conditions[?(@.type=="Ready")].status'),
             meta.Column("Reason", '.status.conditions[?(@.type=="Ready")].reason'),
-            meta.Column("Version", ".status.model.version"),
+            meta.Column("Version", ".status.versions"),
             meta.Column("Replicas", ".status.replicas", type="integer"),
             meta.Column("URL", ".status.url", wide=True),
             meta.Column("Age", ".metadata.creationTimestamp", type="date"),

@@ -80,7 +80,7 @@ def _of_training(training: Training) -> frozenset[Use]:
 def _of_service(service: Mapping[str, Any]) -> frozenset[Use]:
     metadata, status = service["metadata"], service.get("status") or {}
     requested = service["spec"]["model"]
-    models = [requested, *(status[field] for field in ("model", "offered") if field in status)]
+    models = [requested, *(status[field] for field in ("model", "offered", "accepted") if field in status)]
     models += [requested | {"version": cluster.get("version")} for cluster in status.get("clusters") or ()]
     is_ready = conditions.is_true(service, reasons.CommonCondition.READY)
     if "model" in status and not is_ready:

@@ -3,31 +3,31 @@
     python -m federation.serving.copying send --model DIR [--environment DIR] --listen HOST:PORT
     python -m federation.serving.copying receive --source HOST:PORT --to DIR
 
-`model_sources` says why. The copy is one tar stream over HTTP, whose last member is COMPLETE. Pods of two
-versions of Hanse meet in an upgrade, so the stream's form must not change.
+`model_sources` says why. Over mutual TLS, the source sends a line with its architecture, and then one tar
+stream whose last member is COMPLETE. If this form changes, raise `model_sources.PROTOCOL`.
 """
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import hmac
-import http
-import http.client
-import http.server
 import io
 import os
 import pathlib
 import platform
 import shutil
+import socket
+import socketserver
+import ssl
 import stat
 import sys
 import tarfile
 import time
 from collections.abc import Sequence
+from typing import Any, BinaryIO
 
 from federation.runtime import interface
-from federation.serving import model_sources
+from federation.serving import copy_credentials, model_sources
 from federation.system import parent_death
 from federation.telemetry import logs
 from federation.wire import addresses
@@ -36,17 +36,19 @@ _log = logs.get_logger(__name__)
 
 COMPLETE = ".complete"
 """Without it, a stream that breaks between two files would look whole."""
-PROCESSOR_HEADER = "Hanse-Processor"
+MAXIMUM_LINE_BYTES = 64
 
 CONNECT_SECONDS = 2.0
 SILENCE_SECONDS = 60.0
 """After how long without a byte a transfer counts as broken."""
 RETRY_SECONDS = 0.5
-WAIT_SECONDS = 600.0
-"""After how long no further attempt begins. Kubernetes takes six minutes to detach a lost node's disk."""
+WAIT_SECONDS = model_sources.WAIT_SECONDS
+"""After how long no further attempt begins."""
+TRANSFER_SECONDS = 3600.0
+"""How long one transfer may take. That is enough for 32 GiB at 10 MB/s."""
 BLOCK_BYTES = 2**20
 
-_BROKEN_TRANSFER = (ConnectionError, TimeoutError, http.client.HTTPException, tarfile.ReadError)
+_BROKEN_TRANSFER = (ConnectionError, TimeoutError, ssl.SSLError, tarfile.ReadError)
 
 
 class NotCopied(Exception):
@@ -57,15 +59,31 @@ class NoSource(Exception):
     """The source has sent no whole copy in time. It may still do so later."""
 
 
-class Sender(http.server.ThreadingHTTPServer):
+class Sender(socketserver.ThreadingTCPServer):
     """Sends one model to each caller. It ends if it cannot read a file, with the cause in `failure`."""
 
+    allow_reuse_address = daemon_threads = True
+    request_queue_size = socket.SOMAXCONN
+
     def __init__(
-        self, address: tuple[str, int], model: pathlib.Path, environment: pathlib.Path | None, password: str
+        self,
+        address: tuple[str, int],
+        model: pathlib.Path,
+        environment: pathlib.Path | None,
+        credentials: pathlib.Path,
     ) -> None:
-        super().__init__(address, _Request)
-        self.model, self.environment, self.password = model, environment, password
+        host, port = address
+        if host in addresses.EVERYWHERE and socket.has_dualstack_ipv6():
+            host = "::"
+        self.address_family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        super().__init__((host, port), _Request)
+        self.model, self.environment, self.credentials = model, environment, credentials
         self.failure = ""
+
+    def server_bind(self) -> None:
+        if self.address_family == socket.AF_INET6:
+            self.socket.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 0)
+        super().server_bind()
 
     def write_archive(self, stream: io.BufferedIOBase) -> None:
         with tarfile.open(fileobj=stream, mode="w|", bufsize=BLOCK_BYTES) as archive:
@@ -88,31 +106,47 @@ def _removable(member: tarfile.TarInfo) -> tarfile.TarInfo:
     return member
 
 
-class _Request(http.server.BaseHTTPRequestHandler):
+class _Request(socketserver.BaseRequestHandler):
     server: Sender
-    timeout = SILENCE_SECONDS
 
-    def do_GET(self) -> None:
-        """Send the copy at `/PASSWORD`. Each other path gets an empty answer, for the probes of kubelet."""
-        self.send_response(http.HTTPStatus.OK)
-        self.send_header(PROCESSOR_HEADER, platform.machine())
-        self.end_headers()
-        if not hmac.compare_digest(self.path.encode(), f"/{self.server.password}".encode()):
-            return
+    def handle(self) -> None:
+        self.request.settimeout(SILENCE_SECONDS)
         try:
-            self.server.write_archive(self.wfile)
-        except (ConnectionError, TimeoutError):
+            if not self.request.recv(1, socket.MSG_PEEK):  # a probe of kubelet
+                return
+            context = copy_credentials.load_context(self.server.credentials, server_side=True)
+            connection = context.wrap_socket(self.request, server_side=True)
+        except OSError:
+            return  # the receiver logs it; what an app sends must not reach a log
+        try:
+            with connection, connection.makefile("wb") as stream:
+                stream.write(f"{platform.machine()}\n".encode())
+                self.server.write_archive(stream)
+        except _BROKEN_TRANSFER:
             pass  # the receiver asks again
         except OSError as error:
             self.server.failure = f"the model or its packages cannot be read from their claim: {error}"
             self.server.shutdown()
 
-    def log_message(self, format: str, *args: object) -> None:
-        """The server's pods run an app, whose requests must not reach a log."""
+
+class _TimedReader(io.RawIOBase):
+    """Reads a connection for at most TRANSFER_SECONDS, also if bytes keep trickling in."""
+
+    def __init__(self, connection: socket.socket) -> None:
+        self._connection = connection
+        self._deadline = time.monotonic() + TRANSFER_SECONDS
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        if time.monotonic() >= self._deadline:
+            raise TimeoutError(f"it took more than {TRANSFER_SECONDS:.0f} s")
+        return self._connection.recv_into(buffer)
 
 
 def receive(
-    source: tuple[str, int], to: pathlib.Path, password: str, *, same_processor: bool = False
+    source: tuple[str, int], to: pathlib.Path, credentials: pathlib.Path, *, same_processor: bool = False
 ) -> None:
     """Copy into a directory, and try again for WAIT_SECONDS. Raises: NoSource, NotCopied, OSError.
 
@@ -124,7 +158,7 @@ def receive(
     while not (to / COMPLETE).exists():
         for path in to.iterdir():  # of a broken transfer
             shutil.rmtree(path) if path.is_dir() else path.unlink()
-        cause = _try_copy(source, to, password, same_processor=same_processor)
+        cause = _try_copy(source, to, credentials, same_processor=same_processor)
         if (to / COMPLETE).exists():
             return
         if time.monotonic() >= deadline:
@@ -139,25 +173,30 @@ def receive(
         time.sleep(RETRY_SECONDS)
 
 
-def _try_copy(source: tuple[str, int], to: pathlib.Path, password: str, *, same_processor: bool) -> str:
+def _try_copy(
+    source: tuple[str, int], to: pathlib.Path, credentials: pathlib.Path, *, same_processor: bool
+) -> str:
     """Ask the source once. Return how the attempt has ended, for the case that the copy is not complete."""
-    with contextlib.closing(http.client.HTTPConnection(*source, CONNECT_SECONDS)) as connection:
-        try:
-            connection.connect()
-        except OSError as error:
-            return f"no connection: {error}"
-        try:
-            connection.sock.settimeout(SILENCE_SECONDS)
-            connection.request("GET", f"/{password}")
-            with connection.getresponse() as answer:
-                _unpack(answer, to, same_processor=same_processor)
-        except _BROKEN_TRANSFER as error:
-            return f"the transfer broke: {error}"
+    context = copy_credentials.load_context(credentials, server_side=False)
+    try:
+        with socket.create_connection(source, CONNECT_SECONDS) as plain:
+            plain.settimeout(SILENCE_SECONDS)
+            connection = context.wrap_socket(plain)
+    except OSError as error:
+        return f"no connection: {error}"
+    try:
+        with connection, io.BufferedReader(_TimedReader(connection)) as answer:
+            _unpack(answer, to, same_processor=same_processor)
+    except _BROKEN_TRANSFER as error:
+        return f"the transfer broke: {error}"
     return "the transfer ended early"
 
 
-def _unpack(answer: http.client.HTTPResponse, to: pathlib.Path, *, same_processor: bool) -> None:
-    processor = answer.getheader(PROCESSOR_HEADER)
+def _unpack(answer: BinaryIO, to: pathlib.Path, *, same_processor: bool) -> None:
+    line = answer.readline(MAXIMUM_LINE_BYTES)
+    if not line.endswith(b"\n"):
+        return
+    processor = line.decode(errors="replace").strip()
     if same_processor and processor != platform.machine():
         raise NotCopied(
             f"the app's packages are for {processor}, and this node has {platform.machine()}; choose one "
@@ -206,16 +245,16 @@ def main(arguments: Sequence[str] | None = None) -> int:
     receiving.add_argument("--to", type=pathlib.Path, required=True)
     receiving.add_argument("--same-processor", action="store_true")
     for role in (sending, receiving):
-        role.add_argument("--password", default="")
+        role.add_argument("--credentials", type=pathlib.Path, default=str(model_sources.CREDENTIALS))
     options = parser.parse_args(arguments)
     parent_death.exit_on_sigterm()
     logs.configure("model-copy")
     exit_code = 1
     try:
         if options.role == "receive":
-            receive(options.source, options.to, options.password, same_processor=options.same_processor)
+            receive(options.source, options.to, options.credentials, same_processor=options.same_processor)
             return 0
-        with Sender(options.listen, options.model, options.environment, options.password) as sender:
+        with Sender(options.listen, options.model, options.environment, options.credentials) as sender:
             sender.serve_forever()
         message = sender.failure
     except NoSource as error:

@@ -1,4 +1,4 @@
-"""Applies the objects of a model server, and sets the numbers of its pods. The hub and edge agents use it.
+"""The requests with which `reconciler` applies, scales and deletes single objects of a model server.
 
 All functions raise KubernetesError.
 """
@@ -6,16 +6,48 @@ All functions raise KubernetesError.
 from __future__ import annotations
 
 import contextlib
-import dataclasses
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
-from federation.api import conditions, server_pods
-from federation.kube import client, errors
-from federation.serving import model_sources, server_objects
+from federation.kube import client, errors, stores
+from federation.runtime import pods
+from federation.serving import copy_credentials, server_objects
+
+
+class NameTakenError(Exception):
+    """Somebody else's object has the name. The text has the next step."""
+
+
+async def check_name(api: client.Client, manifest: client.Object) -> None:
+    """Raise NameTakenError if applying the manifest would overwrite an object of somebody else."""
+    key = stores.key_of(manifest)
+    existing = await _find_if_readable(api, key)
+    if existing is None:
+        return
+    labels = existing["metadata"].get("labels") or {}
+    has_our_labels = all(
+        labels.get(label) == manifest["metadata"]["labels"][label]
+        for label in (pods.MANAGED_BY, server_objects.SERVICE_LABEL)
+    )
+    owners = _list_owning_services(existing)
+    # Objects at an edge have no ModelService as their owner, nor have those that a backup has restored.
+    is_ours = owners == _list_owning_services(manifest) if owners else has_our_labels
+    if not is_ours:
+        raise NameTakenError(
+            f"{key.kind} {key.name} exists in this namespace and does not belong to this service; delete "
+            "it, or give the service another name."
+        )
+
+
+def _list_owning_services(resource: client.Object) -> list[str]:
+    owners = resource["metadata"].get("ownerReferences") or ()
+    return [owner["uid"] for owner in owners if owner["kind"] == "ModelService"]
 
 
 async def apply(api: client.Client, manifest: client.Object) -> client.Object:
     """Apply an object. A Deployment with a fixed number of pods loses the autoscaler that it had."""
+    if manifest["kind"] == "Secret":
+        await _ensure_credentials(api, manifest)
+        return manifest
     if manifest["kind"] != "Deployment" or "replicas" not in manifest["spec"]:
         return await api.apply(manifest)
     # A field that is applied once and left out later returns to its default. So a service that gets an
@@ -26,10 +58,10 @@ async def apply(api: client.Client, manifest: client.Object) -> client.Object:
     with contextlib.suppress(errors.NotFound):
         metadata = manifest["metadata"]
         await api.delete("HorizontalPodAutoscaler", metadata["name"], metadata["namespace"])
-    return await _scale(api, deployment, replicas)
+    return await scale(api, deployment, replicas)
 
 
-async def _scale(api: client.Client, deployment: client.Object, replicas: int) -> client.Object:
+async def scale(api: client.Client, deployment: client.Object, replicas: int) -> client.Object:
     if deployment["spec"].get("replicas") == replicas:
         return deployment
     metadata = deployment["metadata"]
@@ -38,50 +70,37 @@ async def _scale(api: client.Client, deployment: client.Object, replicas: int) -
     )
 
 
-@dataclasses.dataclass(frozen=True)
-class SourcesState:
-    """is_changing: a source runs or may soon be needed, and no event will say when that changes.
-
-    fault: why a source that must run does not start; empty if none is known.
-    """
-
-    is_changing: bool = False
-    fault: str = ""
+async def _ensure_credentials(api: client.Client, secret: client.Object) -> None:
+    """Create a source's Secret with a new key. One that exists keeps its key."""
+    try:
+        await api.patch(*stores.key_of(secret), {"metadata": secret["metadata"]})
+    except errors.NotFound:
+        await api.create(secret | {"data": pods.secret_data(copy_credentials.generate())})
 
 
-async def run_sources(api: client.Client, sources: Sequence[client.Object], now: float) -> SourcesState:
-    """Give a pod to each source for which a server waits, and take it from the others.
-
-    sources: the Deployments of one server's sources. now: Unix seconds.
-    """
-    if not sources:
-        return SourcesState()
-    namespace, labels = sources[0]["metadata"]["namespace"], sources[0]["metadata"]["labels"]
-    servers = await _pods(api, namespace, labels[model_sources.SERVER_LABEL])
-    is_changing, fault = bool(model_sources.starting(servers)), ""
-    for source in sources:
-        must_run = model_sources.must_run(source, servers, now)
-        with contextlib.suppress(errors.NotFound):
-            await _scale(api, source, 1 if must_run else 0)
-        if must_run:
-            is_changing = True
-            fault = fault or _fault_of(source, await _pods(api, namespace, source["metadata"]["name"]))
-    return SourcesState(is_changing, fault)
-
-
-def _fault_of(source: client.Object, pods: Sequence[client.Object]) -> str:
-    failure = conditions.get(source.get("status"), "ReplicaFailure")
-    if failure["status"] == "True":  # as under a full quota
-        return f"The cluster does not create the pod of {source['metadata']['name']}: {failure['message']}."
-    return server_pods.fault_of(pods)
-
-
-async def _pods(api: client.Client, namespace: str, deployment: str) -> Sequence[client.Object]:
+async def list_pods(api: client.Client, namespace: str, deployment: str) -> Sequence[client.Object]:
     return (await api.list("Pod", namespace, labels=f"{server_objects.SERVICE_LABEL}={deployment}")).items
 
 
-async def remove(api: client.Client, namespace: str, name: str) -> None:
-    """Delete a Deployment and the objects around it, which have its name."""
-    for kind in server_objects.KINDS:
+async def remove(api: client.Client, namespace: str, name: str, kinds: Iterable[str]) -> None:
+    """Delete a server's objects of these kinds. Somebody else's object with that name stays."""
+    for kind in kinds:
+        key = stores.Key(kind, name, namespace)
+        existing = await _find_if_readable(api, key)
+        if existing is None or server_objects.SERVICE_LABEL in (existing["metadata"].get("labels") or {}):
+            await delete(api, [key])
+
+
+async def _find_if_readable(api: client.Client, key: stores.Key) -> client.Object | None:
+    if key.kind == "Secret":  # a hub may not read Secrets, and the name has a hash
+        return None
+    try:
+        return await stores.find(api, *key)
+    except errors.Forbidden:  # an edge's role of 0.7.0 cannot read all kinds
+        return None
+
+
+async def delete(api: client.Client, keys: Iterable[stores.Key]) -> None:
+    for key in keys:
         with contextlib.suppress(errors.NotFound):
-            await api.delete(kind, name, namespace)
+            await api.delete(*key)

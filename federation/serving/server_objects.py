@@ -25,7 +25,8 @@ SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108  (a volume of the pod)
 COMPONENT = {"app.kubernetes.io/component": "model-server"}
 SERVICE_LABEL = service.POD_LABEL
 
-KINDS = ("Deployment", "HorizontalPodAutoscaler", "PodDisruptionBudget", "Service", "NetworkPolicy")
+POD_KINDS = ("Deployment", "HorizontalPodAutoscaler", "PodDisruptionBudget")
+KINDS = (*POD_KINDS, "Service", "NetworkPolicy")
 
 REQUESTS = {"cpu": "250m", "memory": "256Mi"}
 """What a pod reserves if the spec says nothing. An autoscaler needs a request for CPU."""
@@ -42,9 +43,8 @@ def labels_of(name: str) -> dict[str, str]:
     return {"app.kubernetes.io/name": "hanse", **COMPONENT, SERVICE_LABEL: name}
 
 
-def selector(name: str = "") -> str:
-    chosen = [f"{key}={value}" for key, value in COMPONENT.items()]
-    return ",".join([*chosen, f"{SERVICE_LABEL}={name}"] if name else chosen)
+def selector() -> str:
+    return ",".join(f"{key}={value}" for key, value in COMPONENT.items())
 
 
 def resources(requests: Mapping[str, str], limits: Mapping[str, str]) -> interface.Resources:
@@ -143,6 +143,19 @@ def around(
     else:
         objects.append(_autoscaler(name, replicas))
     return named(objects, workload, owner)
+
+
+def with_replicas(objects: Sequence[Object], name: str, replicas: int) -> list[Object]:
+    """Return the objects with at most this number of pods for one Deployment, and without its autoscaler."""
+    limited = []
+    for manifest in objects:
+        identity = manifest["kind"], manifest["metadata"]["name"]
+        if identity == ("Deployment", name):
+            count = min(replicas, manifest["spec"].get("replicas", replicas))
+            limited.append(manifest | {"spec": manifest["spec"] | {"replicas": count}})
+        elif identity != ("HorizontalPodAutoscaler", name):
+            limited.append(manifest)
+    return limited
 
 
 def named(objects: Sequence[Object], workload: interface.Workload, owner: Object | None) -> list[Object]:

@@ -388,7 +388,7 @@ class ServedModels(_message.Message):
     def __init__(self, models: _Optional[_Iterable[_Union[ServedModel, _Mapping]]] = ...) -> None: ...
 
 class ServedModel(_message.Message):
-    __slots__ = ("namespace", "name", "training", "version", "dataset", "app_digest", "image", "predictor", "minimum_replicas", "maximum_replicas", "cpu_utilization", "resource_limits", "resource_requests", "rollout_json")
+    __slots__ = ("namespace", "name", "training", "version", "dataset", "app_digest", "image", "predictor", "minimum_replicas", "maximum_replicas", "cpu_utilization", "resource_limits", "resource_requests", "rollout_json", "needs_comparison")
     class ResourceLimitsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -417,6 +417,7 @@ class ServedModel(_message.Message):
     RESOURCE_LIMITS_FIELD_NUMBER: _ClassVar[int]
     RESOURCE_REQUESTS_FIELD_NUMBER: _ClassVar[int]
     ROLLOUT_JSON_FIELD_NUMBER: _ClassVar[int]
+    NEEDS_COMPARISON_FIELD_NUMBER: _ClassVar[int]
     namespace: str
     name: str
     training: str
@@ -431,7 +432,8 @@ class ServedModel(_message.Message):
     resource_limits: _containers.ScalarMap[str, str]
     resource_requests: _containers.ScalarMap[str, str]
     rollout_json: str
-    def __init__(self, namespace: _Optional[str] = ..., name: _Optional[str] = ..., training: _Optional[str] = ..., version: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., image: _Optional[str] = ..., predictor: _Optional[str] = ..., minimum_replicas: _Optional[int] = ..., maximum_replicas: _Optional[int] = ..., cpu_utilization: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., rollout_json: _Optional[str] = ...) -> None: ...
+    needs_comparison: bool
+    def __init__(self, namespace: _Optional[str] = ..., name: _Optional[str] = ..., training: _Optional[str] = ..., version: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., image: _Optional[str] = ..., predictor: _Optional[str] = ..., minimum_replicas: _Optional[int] = ..., maximum_replicas: _Optional[int] = ..., cpu_utilization: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., rollout_json: _Optional[str] = ..., needs_comparison: _Optional[bool] = ...) -> None: ...
 
 class AppSource(_message.Message):
     __slots__ = ("bundle", "installed")

@@ -30,6 +30,7 @@ class ServedModel:
     app_digest: empty for an app that is installed in the image.
     image: empty for the edge's client image. predictor: empty for the one that the app names.
     rollout: spec.rollout as JSON; empty if the model always takes over.
+    needs_comparison: not all edges have accepted it, so it must not be an edge's first model.
     """
 
     namespace: str
@@ -46,6 +47,7 @@ class ServedModel:
     limits: Mapping[str, str] = dataclasses.field(default_factory=dict)
     requests: Mapping[str, str] = dataclasses.field(default_factory=dict)
     rollout: str = ""
+    needs_comparison: bool = False
 
     @property
     def key(self) -> tuple[str, str]:
@@ -90,6 +92,7 @@ def to_wire(model: ServedModel) -> hanse_pb2.ServedModel:
         resource_limits=dict(model.limits),
         resource_requests=dict(model.requests),
         rollout_json=model.rollout,
+        needs_comparison=model.needs_comparison,
     )
 
 
@@ -134,6 +137,7 @@ def from_wire(message: hanse_pb2.ServedModel) -> ServedModel:
         limits=dict(message.resource_limits),
         requests=dict(message.resource_requests),
         rollout=message.rollout_json,
+        needs_comparison=message.needs_comparison,
     )
 
 

@@ -181,7 +181,7 @@ async def test_from_the_owners_permission_to_the_end_of_a_service(
     async with agent.working():  # on an empty disk, and the hub says nothing yet
         await the_hub.hear("datasets")
         await policy(cluster)
-        while await left(cluster):
+        while await left(cluster) != ["Service", "NetworkPolicy"]:
             await the_hub_rests()
         serve(the_hub, "21", rollout="")
         await hear(the_hub, "Refused")
@@ -340,7 +340,9 @@ async def test_the_owner_limits_replicas_and_names_a_secret(
         spec = (await cluster.api.get("Deployment", NAME, cluster.namespace))["spec"]
         assert spec["strategy"]["rollingUpdate"]["maxUnavailable"] == "100%"
         pod = spec["template"]["spec"]
-        assert [volume["secret"]["secretName"] for volume in pod["volumes"] if "secret" in volume] == ["ward"]
+        mounted = {mount["name"] for mount in pod["containers"][0]["volumeMounts"]}
+        secrets = [volume for volume in pod["volumes"] if "secret" in volume and volume["name"] in mounted]
+        assert [volume["secret"]["secretName"] for volume in secrets] == ["ward"]  # and not the source's key
         assert "--tls" in pod["containers"][0]["command"]
         assert pod["containers"][0]["readinessProbe"]["httpGet"]["scheme"] == "HTTPS"
         assert (await cluster.api.get("Service", NAME, cluster.namespace))["spec"]["ports"][0]["port"] == 443

@@ -6,17 +6,17 @@ import concurrent.futures
 import contextlib
 import io
 import socket
+import ssl
 import subprocess
 import sys
 import tarfile
 import threading
-import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from federation.serving import copying, model_sources
+from federation.serving import copy_credentials, copying, model_sources
 
 WEIGHTS = bytes(range(256)) * 10_000
 
@@ -31,12 +31,24 @@ def claim(tmp_path: Path) -> Path:
     (claim / "built/bin/tool").write_text("#!/bin/sh")
     (claim / "built/bin/tool").chmod(0o555)
     (claim / "current").symlink_to(claim / "built")
+    write_credentials(claim)
     return claim
 
 
+def write_credentials(directory: Path) -> Path:
+    for name, content in copy_credentials.generate().items():
+        (directory / name).write_bytes(content)
+    return directory
+
+
+def accept(listener: socket.socket, credentials: Path) -> ssl.SSLSocket:
+    context = copy_credentials.load_context(credentials, server_side=True)
+    return context.wrap_socket(listener.accept()[0], server_side=True)
+
+
 @contextlib.contextmanager
-def sending(claim: Path, environment: str = "current") -> Iterator[copying.Sender]:
-    with copying.Sender(("127.0.0.1", 0), claim / "model", claim / environment, "word") as sender:
+def sending(claim: Path, environment: str = "current", host: str = "127.0.0.1") -> Iterator[copying.Sender]:
+    with copying.Sender((host, 0), claim / "model", claim / environment, claim) as sender:
         threading.Thread(target=sender.serve_forever, args=(0.01,), daemon=True).start()
         yield sender
         sender.shutdown()
@@ -53,17 +65,49 @@ def test_the_copy_has_the_model_and_the_packages_and_nothing_that_an_app_has_pla
     (claim / "model/.environment/planted.pth").write_text("import os")
     copy = claim.with_name("copy")
     with sending(claim) as sender:
-        copying.receive(sender.server_address, copy, "word", same_processor=True)
+        copying.receive(sender.server_address, copy, claim, same_processor=True)
     assert files_in(copy) == {"model.safetensors", ".environment/bin/tool", ".complete"}
     assert (copy / "model.safetensors").read_bytes() == WEIGHTS
     assert (copy / ".environment/bin/tool").stat().st_mode & 0o100
 
 
-def test_a_caller_without_the_password_gets_nothing(claim: Path) -> None:
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+@pytest.mark.parametrize("has_another_key", [False, True])
+def test_a_caller_without_the_key_gets_nothing(claim: Path, tmp_path: Path, has_another_key: bool) -> None:
+    context = ssl.create_default_context()
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    if has_another_key:
+        context.load_cert_chain(write_credentials(tmp_path) / copy_credentials.FILE)
+    with (
+        sending(claim) as sender,
+        contextlib.suppress(ssl.SSLError, ConnectionError),
+        context.wrap_socket(socket.create_connection(sender.server_address)) as connection,
+    ):
+        assert connection.recv(1) == b""
+
+
+def test_a_source_is_trusted_only_while_both_have_the_same_key(
+    claim: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(copying, "WAIT_SECONDS", 0)
     with sending(claim) as sender:
-        for path in ("", "wor", "v2/health/ready"):
-            assert opener.open(f"http://127.0.0.1:{sender.server_port}/{path}").read() == b""
+        with pytest.raises(copying.NoSource, match="certificate verify failed"):
+            copying.receive(sender.server_address, tmp_path / "copy", write_credentials(tmp_path))
+        copying.receive(sender.server_address, tmp_path / "copy", write_credentials(claim))
+
+
+@pytest.mark.skipif(not socket.has_dualstack_ipv6(), reason="this machine has no IPv6")
+@pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
+def test_a_source_answers_over_both_ip_versions(claim: Path, host: str) -> None:
+    with sending(claim, host="0.0.0.0") as sender:
+        copying.receive((host, sender.server_address[1]), claim.with_name("copy"), claim)
+    assert "model.safetensors" in files_in(claim.with_name("copy"))
+
+
+def test_a_transfer_has_a_deadline(claim: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(copying, "WAIT_SECONDS", 0)
+    monkeypatch.setattr(copying, "TRANSFER_SECONDS", 0)
+    with sending(claim) as sender, pytest.raises(copying.NoSource, match="it took more than 0 s"):
+        copying.receive(sender.server_address, claim.with_name("copy"), claim)
 
 
 def test_a_transfer_that_breaks_begins_again(claim: Path) -> None:
@@ -76,32 +120,38 @@ def test_a_transfer_that_breaks_begins_again(claim: Path) -> None:
         between_files = archive.getmembers()[1].offset
     copy = claim.with_name("copy")
     with socket.create_server(("127.0.0.1", 0)) as source, concurrent.futures.ThreadPoolExecutor(1) as thread:
-        receiving = thread.submit(copying.receive, source.getsockname(), copy, "word")
+        receiving = thread.submit(copying.receive, source.getsockname(), copy, claim)
         for length in (0, len(WEIGHTS) // 2, between_files, None):
-            with source.accept()[0] as connection:
-                connection.recv(4096)
-                connection.sendall(b"HTTP/1.0 200 OK\r\n\r\n" + whole.getvalue()[:length])
+            with accept(source, claim) as connection:
+                connection.sendall(b"x86_64\n" + whole.getvalue()[:length])
         receiving.result()
     assert (copy / "model.safetensors").read_bytes() == WEIGHTS
     assert ".environment/bin/tool" in files_in(copy)
 
 
-def test_packages_for_another_processor_are_refused(tmp_path: Path) -> None:
+def test_packages_for_another_processor_are_refused(claim: Path) -> None:
     with socket.create_server(("127.0.0.1", 0)) as source, concurrent.futures.ThreadPoolExecutor(1) as thread:
-        receiving = thread.submit(copying.receive, source.getsockname(), tmp_path, "", same_processor=True)
-        with source.accept()[0] as connection:
-            connection.recv(4096)
-            connection.sendall(b"HTTP/1.0 200 OK\r\nHanse-Processor: s390x\r\n\r\n")
+        receiving = thread.submit(
+            copying.receive, source.getsockname(), claim.with_name("copy"), claim, same_processor=True
+        )
+        with accept(source, claim) as connection:
+            connection.sendall(b"s390x\n")
             with pytest.raises(copying.NotCopied, match="are for s390x, and this node has"):
                 receiving.result()
 
 
-def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(claim: Path) -> None:
-    with sending(claim, "absent") as sender, socket.create_connection(sender.server_address) as connection:
-        connection.sendall(b"GET /word HTTP/1.0\r\n\r\n")
-        while connection.recv(2**20):
-            pass
-        assert "cannot be read from their claim" in sender.failure
+def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(
+    claim: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(copying, "WAIT_SECONDS", 0)
+    with (
+        copying.Sender(("127.0.0.1", 0), claim / "model", claim / "absent", claim) as sender,
+        concurrent.futures.ThreadPoolExecutor(1) as thread,
+    ):
+        receiving = thread.submit(copying.receive, sender.server_address, claim.with_name("copy"), claim)
+        sender.serve_forever(0.01)
+        assert isinstance(receiving.exception(), copying.NoSource)
+    assert "cannot be read from their claim" in sender.failure
 
 
 def test_a_pod_whose_source_never_answers_ends_with_the_cause(claim: Path) -> None:
@@ -110,7 +160,7 @@ def test_a_pod_whose_source_never_answers_ends_with_the_cause(claim: Path) -> No
     with socket.socket() as source:  # it does not listen
         source.bind(("127.0.0.1", 0))
         address = f"127.0.0.1:{source.getsockname()[1]}"
-        role = ["receive", f"--source={address}", f"--to={claim.with_name('copy')}"]
+        role = ["receive", f"--credentials={claim}", f"--source={address}", f"--to={claim.with_name('copy')}"]
         ended = subprocess.run([sys.executable, "-c", program, f"--last-words={last_words}", *role])
     assert ended.returncode == model_sources.NO_SOURCE_EXIT_CODE
     assert f"{address} has sent no copy for 0 s (no connection: " in last_words.read_text()
@@ -141,10 +191,9 @@ def test_a_member_that_is_special_or_leads_out_is_refused(
     content = member.tobuf() + tarfile.TarInfo(copying.COMPLETE).tobuf()
     copy = claim.with_name("copy")
     with socket.create_server(("127.0.0.1", 0)) as source, concurrent.futures.ThreadPoolExecutor(1) as thread:
-        receiving = thread.submit(copying.receive, source.getsockname(), copy, "word")
-        with source.accept()[0] as connection:
-            connection.recv(4096)
-            connection.sendall(b"HTTP/1.0 200 OK\r\n\r\n" + content)
+        receiving = thread.submit(copying.receive, source.getsockname(), copy, claim)
+        with accept(source, claim) as connection:
+            connection.sendall(b"x86_64\n" + content)
         with pytest.raises(copying.NotCopied, match="leads out of the copy"):
             receiving.result()
     assert not list(copy.iterdir()) and not (claim / "planted").exists()
@@ -157,6 +206,6 @@ def test_links_within_the_packages_are_copied_and_special_modes_are_not(claim: P
     (claim / "built/bin/link").symlink_to("../second-name")
     copy = claim.with_name("copy")
     with sending(claim) as sender:
-        copying.receive(sender.server_address, copy, "word")
+        copying.receive(sender.server_address, copy, claim)
     assert (copy / ".environment/bin/link").samefile(copy / ".environment/bin/tool")
     assert (copy / ".environment/bin/tool").stat().st_mode & 0o7777 == 0o755

@@ -81,6 +81,7 @@ rules:
   resources:
   - horizontalpodautoscalers
   verbs:
+  - get
   - create
   - patch
   - delete
@@ -89,6 +90,7 @@ rules:
   resources:
   - poddisruptionbudgets
   verbs:
+  - get
   - create
   - patch
   - delete

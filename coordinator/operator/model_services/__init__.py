@@ -1,5 +1,5 @@
 """Runs ModelServices on the hub's cluster.
 
-`reconciler.py` follows them, has them planned (coordinator/operator/planning/served_models.py), and applies
-the objects from `service_objects.py`.
+`reconciler.py` follows them, has them planned (coordinator/operator/planning/served_models.py), and passes
+the objects from `service_objects.py` to federation/serving/reconciler.py. `edges.py` asks edges to serve.
 """

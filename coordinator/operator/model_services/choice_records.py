@@ -12,8 +12,9 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from coordinator.operator.planning import edge_serving
 from coordinator.operator.storage import cluster_objects, restored_trainings
-from federation.api import service
+from federation.api import reasons, service
 from federation.kube import errors, stores
 from federation.telemetry import logs
 
@@ -22,7 +23,7 @@ _log = logs.get_logger(__name__)
 PREFIX = "hanse-served-"
 KEY = "choice.json"
 
-_FIELDS = ("model", "offered")
+_FIELDS = ("model", "offered", "accepted")
 
 
 class ChoiceRecords:
@@ -47,6 +48,8 @@ class ChoiceRecords:
     async def keep(self, resource: stores.Object, status: Mapping[str, Any]) -> None:
         """Record the choice in a new status. Raises: KubernetesError, unless the API server refuses it."""
         uid, choice = resource["metadata"]["uid"], {name: status[name] for name in _FIELDS if name in status}
+        if entries := status.get("clusters"):
+            choice["clusters"] = {entry["name"]: edge_serving.read_last_version(entry) for entry in entries}
         if choice == self._recorded.get(uid, {}):
             return
         key = _key_of(resource)
@@ -71,10 +74,16 @@ def _read(record: stores.Object) -> dict[str, Any]:
     """Return the fields of the status in a record; none if a user has damaged it."""
     try:
         choice = json.loads(record["data"][KEY])
-        return {
+        entries = [
+            service.ServingCluster(
+                name=name, state=reasons.ServingState.NOT_CONNECTED, last_version=version
+            ).manifest()
+            for name, version in choice.get("clusters", {}).items()
+        ]
+        return {"clusters": entries} | {
             name: service.ModelInService.model_validate(choice[name]).manifest()
             for name in _FIELDS
             if name in choice
         }
-    except (KeyError, TypeError, ValueError):
+    except (AttributeError, KeyError, TypeError, ValueError):
         return {}

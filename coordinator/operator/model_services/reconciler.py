@@ -1,7 +1,7 @@
 """Keeps the objects and the status of each ModelService as its spec and its training's model ask.
 
-Like the controller of trainings it acts on the current state, never on events. A service that is not ready
-is checked again from time to time, because a pod that cannot start does not change its Deployment.
+Like the controller of trainings it acts on the current state, never on events. Each service is checked
+again from time to time, because neither a failing pod nor a deleted Service changes its Deployment.
 """
 
 from __future__ import annotations
@@ -15,14 +15,20 @@ from typing import Any
 
 import pydantic
 
-from coordinator.operator.model_services import choice_records, deleted_trainings, edges, service_objects
+from coordinator.operator.model_services import (
+    choice_records,
+    deleted_trainings,
+    edges,
+    service_objects,
+    status_writer,
+)
 from coordinator.operator.planning import edge_serving, prerequisites, served_models
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import cluster_objects, models_in_use
-from federation.api import conditions, reasons, sentences, server_pods, service
+from federation.api import conditions, reasons, sentences, service
 from federation.kube import client, errors, object_watch, stores
 from federation.runtime import pod_environments, pods
-from federation.serving import deployments, model_sources, server_objects
+from federation.serving import reconciler, server_objects
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -32,7 +38,7 @@ TRAINING = "FederatedTraining"
 CLUSTER = "EdgeCluster"
 
 RECHECK_SECONDS = 5.0
-"""How often a service that is not ready is looked at."""
+"""How often a service is looked at."""
 RETRY_SECONDS = 5.0
 """After how long a refused or failed request is repeated."""
 ABSENT_SECONDS = 60.0
@@ -40,6 +46,13 @@ ABSENT_SECONDS = 60.0
 
 Reason = reasons.ModelServiceReason
 _Key = tuple[str, str]
+
+
+@dataclasses.dataclass(frozen=True)
+class _Planned:
+    runnable: service_objects.RunnableService
+    settings: service_objects.ServiceSettings
+    trained: served_models.Trained | None
 
 
 class ModelServices:
@@ -66,17 +79,14 @@ class ModelServices:
         self._deployments: object_watch.Known = {}
         self._trainings: dict[_Key, served_models.Trained] = {}
         self._listed_kinds: set[str] = set()
-        self._applied: dict[str, tuple[list[client.Object], dict[_Key, int]]] = {}
-        """By uid: the objects that were applied last, and the generations of their Deployments after that."""
-        self._addresses: dict[str, dict[str, str]] = {}
-        """By uid: the IP addresses of its Services by name."""
+        self._servers: dict[str, reconciler.ServerReconciler] = {}
+        """By the uid of their service."""
+        self._statuses = status_writer.StatusWriter(api, clock)
         self._edges = edges.Edges(api, client_image, clock)
         self._choices = choice_records.ChoiceRecords(api)
         self._planned: set[_Key] = set()
         """The services of which is known what they ask of edges."""
         self._due: set[_Key] = set()
-        self._copying: set[_Key] = set()
-        """The services whose sources must be looked at again, even if they are ready."""
         self._has_work = asyncio.Event()
         self._models_in_use: models_in_use.ModelsInUse | None = None
 
@@ -124,9 +134,9 @@ class ModelServices:
             self._cluster_changed(resource, is_gone=is_gone)
         elif resource["kind"] == KIND and is_gone:
             self._edges.forget(_key_of(resource))
-            self._applied.pop(resource["metadata"]["uid"], None)
+            self._servers.pop(resource["metadata"]["uid"], None)
             self._choices.forget(resource["metadata"]["uid"])
-            self._addresses.pop(resource["metadata"]["uid"], None)
+            self._statuses.forget(resource["metadata"]["uid"])
             self._has_work.set()
         else:
             self._due.add(_service_of(resource))
@@ -197,7 +207,7 @@ class ModelServices:
                 async with asyncio.timeout_at(min(again_at.values(), default=None)):
                     await self._has_work.wait()
             self._has_work.clear()
-            if TRAINING not in self._listed_kinds:
+            if not {TRAINING, CLUSTER} <= self._listed_kinds:
                 continue
             late = {key for key, moment in again_at.items() if moment <= loop.time()}
             due, self._due = self._due | late, set()
@@ -206,27 +216,25 @@ class ModelServices:
                 seconds = await self._try_reconcile(key)
                 if seconds is not None:
                     again_at[key] = loop.time() + seconds
-            if {KIND, CLUSTER} <= self._listed_kinds and self._services.keys() <= self._planned:
+            if KIND in self._listed_kinds and self._services.keys() <= self._planned:
                 self._edges.complete()
 
     async def _try_reconcile(self, key: _Key) -> float | None:
         """Reconcile one service. Return after how many seconds to look again without a change, or None."""
         resource = self._services.get(key)
-        self._copying.discard(key)
         if resource is None or "deletionTimestamp" in resource["metadata"]:
             return None
         try:
             state, status = await self._reconcile(await self._choices.restored(resource))
             await self._choices.keep(resource, status)
-            await self._write(resource, state, status)
+            await self._statuses.write(resource, state, status)
         except errors.KubernetesError as error:
             _log.warning("model service not reconciled", name="/".join(key), error=str(error))
             return RETRY_SECONDS
         except Exception as error:  # one service must not end the hub for all others
             _log.warning("model service not reconciled", name="/".join(key), error=str(error), exc_info=error)
             return ABSENT_SECONDS
-        is_settled = state.progress is conditions.Progress.READY and key not in self._copying
-        return None if is_settled else RECHECK_SECONDS
+        return RECHECK_SECONDS
 
     async def _reconcile(self, resource: client.Object) -> tuple[served_models.State, dict[str, Any]]:
         """Apply the objects of a service. Return its state, and its status without conditions."""
@@ -261,43 +269,44 @@ class ModelServices:
         if spec.hub:
             state, status = await self._at_hub(resource)
             return edge_serving.both(state, at_edges), status | fields
-        await self._remove_unused(key)
+        if any(_is_owned_by(deployment, resource) for deployment in self._deployments.values()):
+            await self._find_server(resource).remove()
         return at_edges, fields | ({"model": fields["offered"]} if "offered" in fields else {})
 
-    async def _remove_unused(self, key: _Key, used_names: Collection[str] = ()) -> None:
-        """Delete the other Deployments of a service with the objects around them, which have their names."""
-        for (namespace, name), deployment in tuple(self._deployments.items()):
-            if _service_of(deployment) == key and name not in used_names:
-                await deployments.remove(self._api, namespace, name)
-                for owner in deployment["metadata"].get("ownerReferences") or ():
-                    self._addresses.get(owner["uid"], {}).pop(name, None)
-
-    async def _run_sources(self, key: _Key) -> str:
-        """Start and stop the sources of a service. Return why one does not start; empty if none is known."""
-        sources = [
-            deployment
-            for deployment in self._deployments.values()
-            if _service_of(deployment) == key
-            and model_sources.SERVER_LABEL in deployment["metadata"]["labels"]
-        ]
-        state = await deployments.run_sources(self._api, sources, self._clock())
-        if state.is_changing:
-            self._copying.add(key)
-        return state.fault
+    def _find_server(self, resource: client.Object) -> reconciler.ServerReconciler:
+        uid = resource["metadata"]["uid"]
+        if uid not in self._servers:
+            self._servers[uid] = reconciler.ServerReconciler(self._api, *_key_of(resource), self._clock)
+        return self._servers[uid]
 
     async def _at_hub(self, resource: client.Object) -> tuple[served_models.State, dict[str, Any]]:
         """Apply the objects of a service on the hub's cluster. Return as `_reconcile`."""
-        before = resource.get("status") or {}
+        before, server = resource.get("status") or {}, self._find_server(resource)
         previous_fields = {key: before[key] for key in ("model", "url", "replicas") if key in before}
+        planned = await self._plan(resource)
+        if isinstance(planned, served_models.State):
+            await server.maintain()
+            return planned, previous_fields
+        runnable = planned.runnable
+        outcome = await server.reconcile(_plan_server(runnable, planned.settings))
+        if not outcome.is_applied:
+            return outcome.state, previous_fields
+        scheme = "https" if outcome.uses_tls else "http"
+        return served_models.with_rejection(outcome.state, runnable.spec, planned.trained, runnable.model), {
+            "model": runnable.model.manifest(),
+            "url": f"{scheme}://{runnable.name}.{runnable.namespace}.svc",
+            "replicas": outcome.replicas,
+        }
+
+    async def _plan(self, resource: client.Object) -> _Planned | served_models.State:
+        """Return what should run on the hub's cluster, or why the spec cannot be followed."""
         namespace, name = _key_of(resource)
-        # First, because the pods that exist need their sources also while a change is refused.
-        source_fault = await self._run_sources((namespace, name))
         try:
             spec = service.ModelServiceSpec.model_validate(resource["spec"])
-            earlier = service.ModelInService.model_validate(before["model"]) if "model" in before else None
+            earlier = served_models.read_model(resource.get("status") or {}, "model")
         except pydantic.ValidationError as error:  # another release has written it
             why = f"{error.errors()[0]['loc']}: {error.errors()[0]['msg']}"
-            return _stalled(Reason.NOT_ADMITTED, f"This hub cannot read the service: {why}."), previous_fields
+            return _stalled(Reason.NOT_ADMITTED, f"This hub cannot read the service: {why}.")
         trained = self._trainings.get((namespace, spec.model.training))
         is_served = earlier is not None and earlier.training == spec.model.training
         if trained is None and (spec.model.store is not None or not is_served):
@@ -305,66 +314,26 @@ class ModelServices:
         spec, _ = served_models.with_mode(spec, trained)
         chosen = served_models.choose(spec.model, trained, earlier, spec.rollout)
         if isinstance(chosen, served_models.State):
-            return chosen, previous_fields
+            return chosen
         image = spec.image or chosen.image or self._images.default
         steps = [step.image for step in (spec.steps.before, spec.steps.after) if step is not None]
         if not all(self._images.allows(reference) for reference in (image, *steps)):
             why = self._images.why_not("Model servers", "the image")
-            return _stalled(Reason.IMAGE_NOT_ALLOWED, why), previous_fields
+            return _stalled(Reason.IMAGE_NOT_ALLOWED, why)
         try:
             store = served_models.store_of(chosen)
             one_node = await cluster_objects.is_for_one_node(
                 self._api, namespace, store.claim or chosen.package_claim or ""
             )
         except prerequisites.UnusableStore as error:
-            return _stalled(Reason.STORE_UNUSABLE, str(error)), previous_fields
+            return _stalled(Reason.STORE_UNUSABLE, str(error))
         try:
             settings = await self._completed(namespace)
         except pod_environments.InvalidDefaults as error:
-            return _stalled(Reason.NOT_ADMITTED, f"{error}."), previous_fields
+            return _stalled(Reason.NOT_ADMITTED, f"{error}.")
         uid = resource["metadata"]["uid"]
-        plan = service_objects.RunnableService(namespace, name, uid, spec, chosen, image, one_node)
-        if spec.tls is not None:
-            listing = await self._api.list("Pod", namespace, labels=server_objects.selector(name))
-            plan = dataclasses.replace(plan, has_plain_pods=server_objects.has_plain_pods(listing.items))
-        for _ in range(2):  # the model's pods need the addresses of their steps and their source
-            plan = dataclasses.replace(plan, addresses=dict(self._addresses.get(uid, {})))
-            refused = await self._apply(uid, service_objects.build(plan, settings))
-            if refused is not None:
-                return refused, previous_fields
-        state = await self._state(plan, source_fault)
-        if spec.tls is not None:
-            state = server_objects.state_with_tls(state, spec.tls.secret_name, has_plain=plan.has_plain_pods)
-        if state.progress is conditions.Progress.READY:
-            # No older pod needs a removed step or an earlier source any more.
-            used_names = {manifest["metadata"]["name"] for manifest in service_objects.build(plan, settings)}
-            await self._remove_unused((namespace, name), used_names)
-            if why := served_models.why_kept(spec, trained, chosen):
-                state = dataclasses.replace(state, reason=Reason.KEPT_OLDER_VERSION, message=why)
-        deployment = self._deployments.get((namespace, name)) or {}
-        scheme = "http" if spec.tls is None or plan.has_plain_pods else "https"
-        return state, {
-            "model": chosen.manifest(),
-            "url": f"{scheme}://{name}.{namespace}.svc",
-            "replicas": (deployment.get("status") or {}).get("availableReplicas") or 0,
-        }
-
-    async def _state(self, plan: service_objects.RunnableService, source_fault: str) -> served_models.State:
-        """Return the state of the first of the service's Deployments that is not ready, or of the model's."""
-        parts = [
-            (plan.name_of(step), step_spec.replicas, f"the step {step}")
-            for step, step_spec in plan.steps.items()
-        ]
-        model_name = f"version {plan.model.version} of {plan.model.training}"
-        for name, replicas, title in [*parts, (plan.name, plan.spec.replicas, model_name)]:
-            deployment = self._deployments[plan.namespace, name]
-            state = server_pods.of_pods(deployment, replicas.minimum, title, "")
-            if state.progress is not conditions.Progress.READY:
-                listing = await self._api.list("Pod", plan.namespace, labels=server_objects.selector(name))
-                # A server that waits in vain fails too, but only its source has the cause.
-                fault = source_fault or server_pods.fault_of(listing.items)
-                return server_pods.of_pods(deployment, replicas.minimum, title, fault)
-        return state
+        runnable = service_objects.RunnableService(namespace, name, uid, spec, chosen, image, one_node)
+        return _Planned(runnable, settings, trained)
 
     async def _completed(self, namespace: str) -> service_objects.ServiceSettings:
         """Return the settings with what only the API server knows."""
@@ -376,69 +345,26 @@ class ModelServices:
         )
         return dataclasses.replace(self._settings, platform=platform)
 
-    async def _apply(self, uid: str, desired: list[client.Object]) -> served_models.State | None:
-        """Apply the objects, unless they are as they were applied. Return why one was refused, or None."""
-        objects, generations = self._applied.get(uid, ([], {}))
-        now = {
-            key: deployment["metadata"]["generation"]
-            for key, deployment in self._deployments.items()
-            if key in generations
-        }
-        if objects == desired and now == generations:
-            return None
-        namespace = desired[0]["metadata"]["namespace"]
-        generations = {}
-        try:
-            for manifest in desired:
-                if why := await self._taken(manifest, uid):
-                    return _stalled(Reason.NAME_TAKEN, why)
-            await cluster_objects.ensure_account(self._api, namespace)
-            for manifest in desired:
-                applied = await deployments.apply(self._api, manifest)
-                if manifest["kind"] == "Deployment":
-                    # The watch may already have brought a later status.
-                    if not _is_newer(self._deployments.get(_key_of(manifest)), applied):
-                        self._deployments[_key_of(manifest)] = applied
-                    generations[_key_of(manifest)] = applied["metadata"]["generation"]
-                elif manifest["kind"] == "Service":
-                    address = str(applied["spec"].get("clusterIP") or "")
-                    self._addresses.setdefault(uid, {})[manifest["metadata"]["name"]] = address
-        except (errors.Invalid, errors.Forbidden, errors.Conflict) as error:
-            return _stalled(Reason.NOT_ADMITTED, f"The API server rejects an object of the service: {error}")
-        self._applied[uid] = desired, generations
-        _log.info("model service applied", namespace=namespace, name=desired[-1]["metadata"]["name"])
-        return None
 
-    async def _taken(self, manifest: client.Object, uid: str) -> str:
-        """Return why an object cannot be applied: its name is taken. Empty if it can."""
-        namespace, name = _key_of(manifest)
-        existing = await stores.find(self._api, manifest["kind"], name, namespace)
-        if existing is None:
-            return ""
-        owners = [owner["uid"] for owner in existing["metadata"].get("ownerReferences") or ()]
-        labels = existing["metadata"].get("labels") or {}
-        # A backup restores the service's objects with their labels, and without their owner.
-        if uid in owners or (not owners and manifest["metadata"]["labels"].items() <= labels.items()):
-            return ""
-        return (
-            f"{manifest['kind']} {name} exists in this namespace and does not belong to this service; delete "
-            "it, or give the service another name."
-        )
+def _plan_server(
+    runnable: service_objects.RunnableService, settings: service_objects.ServiceSettings
+) -> reconciler.Plan:
+    def build(addresses: Mapping[str, str], has_plain_pods: bool) -> list[client.Object]:
+        completed = dataclasses.replace(runnable, addresses=addresses, has_plain_pods=has_plain_pods)
+        return service_objects.build(completed, settings)
 
-    async def _write(
-        self, resource: client.Object, state: served_models.State, status: dict[str, Any]
-    ) -> None:
-        before = resource.get("status") or {}
-        generation = resource["metadata"]["generation"]
-        now = conditions.common(state.progress, state.reason, state.message)
-        merged = conditions.merge(before.get("conditions") or (), now, generation, self._clock())
-        rendered = {"observedGeneration": generation, "conditions": merged, **status}
-        if rendered == before:
-            return
-        namespace, name = _key_of(resource)
-        with contextlib.suppress(errors.NotFound, errors.Conflict):  # a newer state arrives by itself
-            version = resource["metadata"]["resourceVersion"]
-            await self._api.replace_status(KIND, name, namespace, rendered, version)
+    spec, model = runnable.spec, runnable.model
+    parts = [
+        reconciler.Part(runnable.name_of(name), step.replicas.minimum, f"the step {name}")
+        for name, step in runnable.steps.items()
+    ]
+    parts.append(
+        reconciler.Part(runnable.name, spec.replicas.minimum, f"version {model.version} of {model.training}")
+    )
+    tls_secret = None if spec.tls is None else spec.tls.secret_name
+    return reconciler.Plan(
+        build, parts, tls_secret, shared=[cluster_objects.build_account(runnable.namespace)]
+    )
 
 
 def _has_clusters(resource: client.Object) -> bool:
@@ -449,11 +375,9 @@ def _key_of(resource: Mapping[str, Any]) -> _Key:
     return resource["metadata"].get("namespace") or "", resource["metadata"]["name"]
 
 
-def _is_newer(cached: client.Object | None, candidate: client.Object) -> bool:
-    """Whether a cached object is a later version of the same object."""
-    if cached is None or cached["metadata"]["uid"] != candidate["metadata"]["uid"]:
-        return False
-    return stores.is_newer(stores.version_of(cached), stores.version_of(candidate))
+def _is_owned_by(deployment: client.Object, resource: client.Object) -> bool:
+    owners = deployment["metadata"].get("ownerReferences") or ()
+    return any(owner["uid"] == resource["metadata"]["uid"] for owner in owners)
 
 
 def _service_of(resource: Mapping[str, Any]) -> _Key:

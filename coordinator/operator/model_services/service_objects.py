@@ -101,7 +101,7 @@ def _source_of(plan: RunnableService, settings: ServiceSettings) -> runtimes.Wor
     workload = _workload(plan, store, settings)
     if not plan.uid or not model_sources.is_needed(workload):  # nothing would start a source for KServe
         return None
-    source = model_sources.source_of(workload, plan.model.uri, settings.fetch_image, password=plan.uid)
+    source = model_sources.source_of(workload, plan.model.uri, settings.fetch_image)
     return _reaching(source, store)
 
 
@@ -118,7 +118,7 @@ def _of_model(
     if source is None:
         workload = _reaching(workload, store)
     else:
-        workload = model_sources.with_copy(workload, source, plan.addresses[source.name], password=plan.uid)
+        workload = model_sources.with_copy(workload, source, plan.addresses[source.name])
     if plan.spec.tls is not None:
         workload = server_objects.with_tls(workload, plan.spec.tls.secret_name)
     pod = server_objects.pod(workload, settings.platform)

@@ -1,13 +1,17 @@
 """Plans which edges serve the model of a ModelService, and what its status says of them. Pure.
 
 An edge gets a model by evaluating it, see `evaluations`.
+
+`spec.rollout` applies twice. The hub *offers* only a model whose federated metric passes it. Each edge then
+compares that model with its own one, on its own data. An edge without a model cannot compare, so it begins
+with the *accepted* model: the last one that all edges have taken.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from federation.api import cluster as cluster_api
@@ -57,14 +61,61 @@ def read_candidate(resource: Mapping[str, Any]) -> Candidate:
     return Candidate(cluster.name, cluster.is_member, datasets, cluster.selectable_labels)
 
 
-def selected(clusters: Iterable[Candidate], selector: meta.LabelSelector, dataset: str) -> tuple[str, ...]:
-    """Return the names of the EdgeClusters that should serve: accepted clusters with the data set."""
+def selected(
+    clusters: Iterable[Candidate], selector: meta.LabelSelector, dataset: str, earlier: Collection[str] = ()
+) -> tuple[str, ...]:
+    """Return the names of the EdgeClusters that should serve: accepted clusters with the dataset.
+
+    earlier: those that had the dataset. They stay, because an edge that is left out deletes its models.
+    """
     names = [
         cluster.name
         for cluster in clusters
-        if cluster.is_member and dataset in cluster.datasets and selector.matches(cluster.labels)
+        if cluster.is_member
+        and (dataset in cluster.datasets or cluster.name in earlier)
+        and selector.matches(cluster.labels)
     ]
     return tuple(sorted(names)[: training.MAXIMUM_CLUSTERS])
+
+
+def without_dataset(status: served_models.Status, dataset: str) -> served_models.Status:
+    """Return the report of an edge that lacks the dataset. It keeps its model, and can evaluate no other."""
+    if not status.needs_evaluation:
+        return status
+    message = f"It needs the dataset {dataset} to evaluate a model; ask its owner to declare it again."
+    state = State.REFUSED if status.state is State.WAITING_FOR_MODEL else status.state
+    return dataclasses.replace(status, state=state, message=message, needs_evaluation=False)
+
+
+def read_last_version(cluster: Mapping[str, Any]) -> str | None:
+    """Return the version that answers or has answered last, from an edge's entry in the status."""
+    return cluster.get("version") or cluster.get("lastVersion")
+
+
+def choose_accepted(
+    offered: service.ModelInService,
+    before: service.ModelInService | None,
+    entries: Sequence[Mapping[str, Any]],
+    newest_version: str | None,
+) -> service.ModelInService | None:
+    """Return the last model that all edges have taken; None if no edge has had any.
+
+    before: the last result. entries: of `status.clusters`. newest_version: of the training.
+    """
+    versions = {version for cluster in entries if (version := read_last_version(cluster))}
+    if not versions:
+        return before
+    if before is not None:
+        states = {cluster["state"] for cluster in entries if read_last_version(cluster)}
+        # The models of two trainings can have the same version.
+        is_unambiguous = before.version != offered.version or states == {State.SERVING}
+        return offered if versions == {offered.version} and is_unambiguous else before
+    # A status of 0.7.0 or earlier has only the edges' versions.
+    older_versions = sorted(versions - {offered.version, newest_version})
+    if not older_versions:
+        return offered
+    uri = f"{offered.uri.rpartition('/')[0]}/{older_versions[0]}"
+    return offered.model_copy(update={"version": older_versions[0], "uri": uri, "metrics": {}})
 
 
 def wanted(
@@ -115,6 +166,8 @@ def entry(edge: Edge, before: Mapping[str, Any]) -> dict[str, Any]:
     else:
         state, version, message = edge.status.state, edge.status.version or None, edge.status.message
     fields = {"name": edge.name, "state": state.value, "version": version}
+    if not version:
+        fields["lastVersion"] = read_last_version(before)
     fields["message"] = sentences.bounded(message, _MOST_CHARACTERS)
     return {key: value for key, value in fields.items() if value}
 

@@ -104,6 +104,18 @@ def choose(
     return State(Progress.RECONCILING, Reason.WAITING_FOR_MODEL, why)
 
 
+def read_model(status: Mapping[str, Any], field: str) -> service.ModelInService | None:
+    return service.ModelInService.model_validate(status[field]) if field in status else None
+
+
+def read_offered(status: Mapping[str, Any], rollout: service.Rollout | None) -> service.ModelInService | None:
+    """Return the model that edges were asked to serve. Up to 0.7.0, the hub may have rejected that one."""
+    offered, at_hub = read_model(status, "offered"), read_model(status, "model")
+    if offered is None or at_hub is None or offered.training != at_hub.training:
+        return offered or at_hub
+    return at_hub if "accepted" not in status and why_worse(rollout, offered, at_hub) else offered
+
+
 def with_mode(
     spec: service.ModelServiceSpec, training: Trained | None
 ) -> tuple[service.ModelServiceSpec, str]:
@@ -121,6 +133,15 @@ def with_mode(
     if direction.source is metric_directions.Source.STATED and not direction.is_unusual:
         return completed, ""
     return completed, f"{direction.sentence(field)}. If that is wrong, set spec.rollout.mode."
+
+
+def with_rejection(
+    state: State, spec: service.ModelServiceSpec, training: Trained | None, chosen: service.ModelInService
+) -> State:
+    """Return the state of a service. If it is ready with an older model, the state says why."""
+    if state.progress is Progress.READY and (why := why_kept(spec, training, chosen)):
+        return State(Progress.READY, Reason.KEPT_OLDER_VERSION, why)
+    return state
 
 
 def why_kept(spec: service.ModelServiceSpec, training: Trained | None, chosen: service.ModelInService) -> str:

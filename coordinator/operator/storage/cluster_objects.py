@@ -52,7 +52,11 @@ async def is_for_one_node(store: stores.Store, namespace: str, name: str) -> boo
     return claim is not None and pods.is_for_one_node(claim)
 
 
-async def ensure_account(store: stores.Store, namespace: str) -> None:
-    """Create the service account of aggregators, which has no permissions."""
+def build_account(namespace: str) -> stores.Object:
+    """Return the service account of aggregators and model servers, which has no permissions."""
     account = manifest(stores.Key("ServiceAccount", AGGREGATOR_ACCOUNT, namespace))
-    await store.apply(account | {"automountServiceAccountToken": False})
+    return account | {"automountServiceAccountToken": False}
+
+
+async def ensure_account(store: stores.Store, namespace: str) -> None:
+    await store.apply(build_account(namespace))

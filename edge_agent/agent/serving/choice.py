@@ -111,6 +111,11 @@ def choose(record: Record) -> Choice:
     """
     offered, rule = name_of(record.wanted), record.wanted.rule
     now = record.serves if record.serves in record.stored else ""
+    if not now and record.wanted.needs_comparison:
+        message = (
+            f"It has no model to compare version {record.wanted.version} with; the hub sends an earlier one."
+        )
+        return Choice("", State.WAITING_FOR_MODEL, message)
     if offered not in record.stored:
         return _waits(record, now)
     if rule is None or now in ("", offered):

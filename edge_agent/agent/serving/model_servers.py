@@ -12,7 +12,7 @@ import contextlib
 import dataclasses
 import datetime as dt
 import pathlib
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 
 from edge_agent.agent.clients import client_workloads, state_claims
 from edge_agent.agent.owner import owner_files
@@ -21,11 +21,10 @@ from edge_agent.agent.serving import choice, concealment, server_pods
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import conditions, kept_models, reasons
-from federation.api import server_pods as pod_states
-from federation.kube import client, errors
+from federation.kube import client, errors, stores
 from federation.runtime import interface, pod_environments
 from federation.runtime import pods as runtime_pods
-from federation.serving import deployments, model_sources, server_objects
+from federation.serving import deployments, reconciler
 from federation.system import tasks
 from federation.telemetry import logs
 from federation.wire import assignments, served_models
@@ -38,8 +37,6 @@ STARTING_SECONDS = 2.0
 """How often pods that are not ready are looked at."""
 READY_SECONDS = 5.0
 """How often pods that are ready are looked at. After a drain, a new pod waits this long for its source."""
-REAPPLY_SECONDS = 60.0
-"""How often the objects are applied again, because others may have changed them."""
 
 RECORD_ANNOTATION = "hanse.dev/served-model"
 LABELS = kube_objects.labels("served-models")
@@ -61,12 +58,9 @@ class _Server:
     """What is known of one service."""
 
     record: choice.Record
+    objects: reconciler.ServerReconciler
     saved: str = ""
     """The record on the claim; empty without a claim."""
-    applied: list[client.Object] | None = None
-    """The objects that were applied last; empty after they were removed, None to apply them again."""
-    applied_at: float = 0.0
-    source_ip: str = ""
     status: served_models.Status | None = None
     answers: bool = False
     """Whether a pod was available when the Deployment was last read."""
@@ -112,7 +106,7 @@ class ModelServers:
         for model in models:
             server = self._servers.get(model.key)
             if server is None:
-                self._servers[model.key] = _Server(choice.Record(hub, model))
+                self._servers[model.key] = self._create_server(choice.Record(hub, model))
             elif (server.record.hub, server.record.wanted) != (hub, model):
                 server.record = dataclasses.replace(server.record, hub=hub, wanted=model)
                 server.due_at = 0.0
@@ -137,6 +131,10 @@ class ModelServers:
         async with self._lock:
             if not self._has_its_name(server):
                 raise interface.RuntimeFailure(_NAME_TAKEN)
+            try:
+                await self._check_claim(server)
+            except errors.KubernetesError as error:
+                raise interface.RuntimeUnavailable(f"the model cannot be stored: {error}") from error
             of_others = server.record.stored.keys() - {name}
             environments = {
                 key: environment
@@ -181,7 +179,7 @@ class ModelServers:
         texts, stored = report
         async with self._lock:
             server = self._servers.get((assignment.namespace, evaluated.service))
-            if server is None:
+            if server is None or not server.saved:  # without a claim, the client's files are gone
                 return
             evaluations = {name: server.record.stored.get(name, choice.Evaluation()) for name in stored}
             evaluations[f"{evaluated.training}.{evaluated.version}"] = choice.Evaluation(
@@ -239,14 +237,19 @@ class ModelServers:
                     is_settled = status.state in (State.SERVING, State.KEPT_OLDER_VERSION)
                     if is_settled and server.due_at == soon:  # otherwise it has changed meanwhile
                         server.due_at = loop.time() + READY_SECONDS
-                    if server.applied and loop.time() >= server.applied_at + REAPPLY_SECONDS:
-                        server.applied = None
                     is_filtered = self._is_filtered(server.record, declared)
                     public_status = concealment.without_details(status) if is_filtered else status
                     if public_status != server.status and (not is_filtered or server.pace.take(loop.time())):
                         _log.info("model server reported", name="/".join(key), message=status.message)
                         server.status = public_status
                         on_status(key, public_status)
+
+    def _create_server(self, record: choice.Record, saved: str = "") -> _Server:
+        name = server_pods.name_of(*record.wanted.key)
+        objects = reconciler.ServerReconciler(
+            self._api, self._settings.namespace, name, lambda: self._now().timestamp()
+        )
+        return _Server(record, objects, saved)
 
     def _is_filtered(self, record: choice.Record, declared: owner_files.Resources) -> bool:
         """Whether a `release` applies to the service, or applied to a client that wrote to its claim."""
@@ -289,7 +292,7 @@ class ModelServers:
             server = self._servers.get(key)
             if server is not None:  # the hub's list arrived first
                 record = dataclasses.replace(record, hub=server.record.hub, wanted=server.record.wanted)
-            self._servers[key] = _Server(record, saved=text)
+            self._servers[key] = self._create_server(record, saved=text)
         self._is_restored.set()
 
     async def _try_reconcile(self, server: _Server, declared: owner_files.Resources) -> served_models.Status:
@@ -303,6 +306,7 @@ class ModelServers:
         """Apply or remove the objects of one service. Raises: KubernetesError."""
         if not self._has_its_name(server):
             return served_models.Status(State.FAILED, "", _sentence(_NAME_TAKEN))
+        await self._check_claim(server)
         chosen, decided = self._choose(server.record, declared)
         request = self._request(server.record, choice.name_of(server.record.wanted), declared)
         server.decided = (server.record.wanted, declared.decide(request, self._now()))
@@ -316,19 +320,9 @@ class ModelServers:
         if not chosen.serves:
             await self._remove_pods(server)
             return served_models.Status(chosen.state, "", chosen.message, chosen.needs_evaluation)
-        name = server_pods.name_of(*server.record.wanted.key)
-        has_plain = decided.tls_secret is not None and server_objects.has_plain_pods(await self._pods(name))
-        source_name = await self._apply(server, decided, stops_older_pods=has_plain)
-        sources = await self._sources(name)
-        source_fault = (await deployments.run_sources(self._api, sources, self._now().timestamp())).fault
-        deployment = await self._api.get("Deployment", name, self._settings.namespace)
-        server.answers = bool((deployment.get("status") or {}).get("availableReplicas"))
+        outcome = await server.objects.reconcile(await self._plan(server.record, decided))
+        state, server.answers = outcome.state, outcome.replicas > 0
         replicas = server_pods.replicas_of(server.record.wanted, decided)
-        state = await self._state(server.record, deployment, replicas.minimum, source_fault)
-        if state.progress is conditions.Progress.READY:  # no pod of an earlier model is left
-            await self._remove_sources(sources, source_name)
-        if decided.tls_secret is not None:
-            state = server_objects.state_with_tls(state, decided.tls_secret, has_plain=has_plain)
         if replicas.maximum != server.record.wanted.maximum_replicas:
             message = f"{state.message} The edge's owner allows at most {replicas.maximum}."
             state = dataclasses.replace(state, message=message)
@@ -337,42 +331,44 @@ class ModelServers:
             return self._status(server, _STATES[state.progress], message, chosen.needs_evaluation)
         return self._status(server, chosen.state, chosen.message or state.message, chosen.needs_evaluation)
 
-    async def _apply(self, server: _Server, allowed: decision.Allowed, *, stops_older_pods: bool) -> str:
-        """Apply the objects that have changed. Return the name of the source. Raises: KubernetesError."""
-        description = (server.record, server.record.serves, allowed, self._settings, await self._completed())
-        source = server_pods.build_source(*description)
-        if source != (server.applied or [])[: len(source)]:
-            server.applied = None  # a request may fail, and `source_ip` is then not that of the older source
-            for manifest in source:
-                applied = await deployments.apply(self._api, manifest)
-                if manifest["kind"] == "Service":
-                    server.source_ip = applied["spec"]["clusterIP"]
-        objects = server_pods.build_objects(*description, server.source_ip, stops_older_pods=stops_older_pods)
-        if source + objects != server.applied:
-            for manifest in objects:
-                await deployments.apply(self._api, manifest)
-            await self._let_callers_out(server_pods.name_of(*server.record.wanted.key))
-            server.applied, server.applied_at = source + objects, asyncio.get_running_loop().time()
-        return str(source[0]["metadata"]["name"])
+    async def _plan(self, record: choice.Record, allowed: decision.Allowed) -> reconciler.Plan:
+        name = server_pods.name_of(*record.wanted.key)
+        description = (record, record.serves, allowed, self._settings, await self._completed())
+        deny = await stores.find(
+            self._api, "NetworkPolicy", server_pods.DENY_POLICY, self._settings.namespace
+        )
+        callers_policy = None if deny is None else server_pods.callers_policy(name, deny)
 
-    async def _sources(self, name: str) -> Sequence[client.Object]:
-        labels = f"{model_sources.SERVER_LABEL}={name}"
-        return (await self._api.list("Deployment", self._settings.namespace, labels=labels)).items
+        def build(addresses: Mapping[str, str], stops_older_pods: bool) -> list[client.Object]:
+            objects = server_pods.build_source(*description)
+            source_ip = addresses.get(objects[0]["metadata"]["name"])
+            if source_ip is not None:
+                objects += server_pods.build_objects(
+                    *description, source_ip, stops_older_pods=stops_older_pods
+                )
+            return objects if callers_policy is None else [*objects, callers_policy]
 
-    async def _remove_sources(self, sources: Sequence[client.Object], kept_name: str = "") -> None:
-        for name in {source["metadata"]["name"] for source in sources} - {kept_name}:
-            await deployments.remove(self._api, self._settings.namespace, name)
+        minimum = server_pods.replicas_of(record.wanted, allowed).minimum
+        part = reconciler.Part(name, minimum, f"version {choice.version_of(record.serves)}")
+        absent = [self._locate_callers_policy(record)] if callers_policy is None else []
+        return reconciler.Plan(build, [part], allowed.tls_secret, absent=absent)
 
-    async def _let_callers_out(self, name: str) -> None:
-        """Let the owner's pods connect to a server despite the default policy. Raises: KubernetesError."""
-        policy = None
-        with contextlib.suppress(errors.NotFound):
-            deny = await self._api.get("NetworkPolicy", server_pods.DENY_POLICY, self._settings.namespace)
-            policy = server_pods.callers_policy(name, deny)
-        if policy is None:
-            await self._delete("NetworkPolicy", server_pods.callers_policy_name(name))
-        else:
-            await self._api.apply(policy)
+    def _locate_callers_policy(self, record: choice.Record) -> stores.Key:
+        name = server_pods.callers_policy_name(server_pods.name_of(*record.wanted.key))
+        return stores.Key("NetworkPolicy", name, self._settings.namespace)
+
+    def _locate_claim(self, record: choice.Record) -> stores.Key:
+        return stores.Key("PersistentVolumeClaim", _claim_of(record), self._settings.namespace)
+
+    async def _check_claim(self, server: _Server) -> None:
+        """Forget the models of a deleted claim, so that they are fetched again. Raises: KubernetesError."""
+        if not server.saved:
+            return
+        claim = await stores.find(self._api, *self._locate_claim(server.record))
+        if claim is None or "deletionTimestamp" in claim["metadata"]:
+            _log.warning("claim with stored models deleted", name=_claim_of(server.record))
+            server.record = dataclasses.replace(server.record, serves="", stored={}, environments={})
+            server.saved = ""
 
     def _status(
         self, server: _Server, state: State, message: str, needs_evaluation: bool = False
@@ -424,21 +420,6 @@ class ModelServers:
             packages=None if environment is None else environment.packages,
         )
 
-    async def _state(
-        self, record: choice.Record, deployment: client.Object, minimum: int, source_fault: str
-    ) -> pod_states.State:
-        title = f"version {choice.version_of(record.serves)}"
-        state = pod_states.of_pods(deployment, minimum, title, "")
-        if state.progress is conditions.Progress.READY:
-            return state
-        fault = pod_states.fault_of(await self._pods(deployment["metadata"]["name"]))
-        # A server that waits in vain fails too, but only its source has the cause.
-        return pod_states.of_pods(deployment, minimum, title, source_fault or fault)
-
-    async def _pods(self, name: str) -> Sequence[client.Object]:
-        labels = f"{server_objects.SERVICE_LABEL}={name}"
-        return (await self._api.list("Pod", self._settings.namespace, labels=labels)).items
-
     async def _completed(self) -> runtime_pods.Platform:
         """Return the platform with what only the API server knows."""
         if not self._is_platform_known:
@@ -467,26 +448,17 @@ class ModelServers:
         server.saved = text
 
     async def _remove_pods(self, server: _Server) -> None:
-        """Delete the objects that serve a model. Raises: KubernetesError."""
-        if server.applied == []:
-            return
-        name = server_pods.name_of(*server.record.wanted.key)
-        await self._delete("NetworkPolicy", server_pods.callers_policy_name(name))
-        await deployments.remove(self._api, self._settings.namespace, name)
-        await self._remove_sources(await self._sources(name))
-        server.applied, server.answers = [], False
-
-    async def _delete(self, kind: str, name: str) -> None:
-        with contextlib.suppress(errors.NotFound):
-            await self._api.delete(kind, name, self._settings.namespace)
+        """Stop answering. The Service and the stored models stay. Raises: KubernetesError."""
+        await server.objects.stop([self._locate_callers_policy(server.record)])
+        server.answers = False
 
     async def _remove(self, key: _Key) -> None:
         """Remove a service with its models. Raises: KubernetesError."""
         async with self._lock:
             if (server := self._servers.get(key)) is not None:
                 if self._has_its_name(server):
-                    await self._remove_pods(server)
-                    await self._delete("PersistentVolumeClaim", _claim_of(server.record))
+                    await server.objects.remove([self._locate_callers_policy(server.record)])
+                    await deployments.delete(self._api, [self._locate_claim(server.record)])
                 del self._servers[key]
                 _log.info("model server removed", name="/".join(key))
 

@@ -64,10 +64,10 @@ rules:
     verbs: [get, create, patch, delete]
   - apiGroups: [autoscaling]
     resources: [horizontalpodautoscalers]
-    verbs: [create, patch, delete]
+    verbs: [get, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
-    verbs: [create, patch, delete]
+    verbs: [get, create, patch, delete]
   # Passes apps to clients, checks whether a data set's ConfigMap exists, and confirms `hanse leave`. Keeps the
   # last lines of clients that ended, and deletes them after a week. Watches the keys that policies name.
   # Stores the apps that the owner is to review.
@@ -84,6 +84,7 @@ rules:
     resourceNames: [hanse-privacy-budgets]
     verbs: [patch]
   # Stores the agent's identity, and the passes and settings of clients. Reads the URL of the owner's webhook.
+  # Stores the key with which model servers copy their model.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch, delete]

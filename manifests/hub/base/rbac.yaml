@@ -90,7 +90,8 @@ rules:
   - apiGroups: [""]
     resources: [configmaps]
     verbs: [get, list, create, patch, delete]
-  # Stores an aggregator's certificate and settings; it cannot read Secrets.
+  # Stores an aggregator's certificate and settings, and the key with which model servers copy their model; it
+  # cannot read Secrets.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [create, patch, delete]

@@ -28,6 +28,7 @@ BUILDERS = {
     "hanse/doctor/probes.py": ("hanse/doctor/probes.py", "pods.temporary("),
     "hanse/edge/datasets/uploads.py": ("hanse/edge/datasets/uploads.py", "pods.temporary("),
     "hanse/hub/downloads.py": ("hanse/hub/downloads.py", "pods.temporary("),
+    "federation/serving/model_sources.py": (None, "def around("),
     "federation/serving/server_objects.py": ("federation/serving/server_objects.py", "def around("),
     "coordinator/operator/model_services/service_objects.py": (None, "pod_defaults.apply_to_deployments("),
     "edge_agent/agent/serving/server_pods.py": (None, "pod_defaults.apply_to_deployments("),

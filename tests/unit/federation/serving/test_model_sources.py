@@ -77,8 +77,27 @@ def test_a_source_reserves_no_gpu_and_has_the_limits_that_a_quota_may_demand() -
     )
     spec = model_sources.pod(model_sources.source_of(server, "20", "hanse"), pods.Platform())["spec"]
     assert spec["containers"][0]["resources"] == {
-        "requests": {"cpu": "100m", "memory": "128Mi"},
-        "limits": {"cpu": "8", "memory": "32Gi"},
+        "requests": {"cpu": "0", "memory": "0"},
+        "limits": {"cpu": "500m", "memory": "256Mi"},
     }
-    (beside,) = spec["affinity"]["podAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]
-    assert beside["labelSelector"]["matchLabels"] == {"claim.hanse.dev/a": ""}
+    assert list(spec["affinity"]["podAffinity"]) == ["preferredDuringSchedulingIgnoredDuringExecution"]
+
+
+@pytest.mark.parametrize(
+    ("server_pods", "limit"),
+    [
+        ([resource(1), resource(1), resource(1)], 1),
+        ([resource(1, READY), resource(1), resource(1)], 2),
+        ([resource(1, READY)], None),
+        ([resource(1, READY, labels={"pod-template-hash": "older"}), resource(1), resource(1)], None),
+    ],
+)
+def test_only_waiting_servers_give_their_quota_to_the_source(server_pods: list, limit: int | None) -> None:
+    assert model_sources.limit_replicas(server_pods) == limit
+
+
+def test_a_source_that_never_starts_is_replaced_and_one_that_unpacks_is_not() -> None:
+    pending = {"phase": "Pending"}
+    assert model_sources.is_stuck(resource(DAYS, pending), NOW.timestamp())
+    assert not model_sources.is_stuck(resource(60, pending), NOW.timestamp())
+    assert not model_sources.is_stuck(resource(DAYS, pending | COPYING), NOW.timestamp())
