@@ -77,6 +77,8 @@ _MAY_PASS = frozenset(
 )
 """Failures that an error of a disk or a network can cause while the app is loaded or runs."""
 
+_TOO_FEW_CLUSTERS = failures.MISSING_REPLIES | {reasons.TrainingReason.TOO_FEW_MEMBERS}
+
 
 class Aggregator:
     """One training, from the first client to the model."""
@@ -179,9 +181,7 @@ class Aggregator:
             with self._noise.randomness.installed():
                 ended = self._run_server_app()
         self._restart_if_replay_failed(ended)
-        if unsent_batch := self._service.driver.unsent_batch:
-            with contextlib.suppress(errors.JournalUnusable):  # then a retry asks the same few clusters
-                self._journal.replace_fact(schema.UNSENT, unsent_batch)
+        self._record_for_retry()
         self._progress.app_ended()
         finished = dataclasses.replace(ended, message=sentences.of_error(ended.message))
         as_wanted = finished.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
@@ -233,6 +233,15 @@ class Aggregator:
             log.error("server app failed", detail=why)
             self._end_at_once(final_report.REPLAY_FAILED, why)
 
+    def _record_for_retry(self) -> None:
+        """Write where the training has ended. Without these facts, a retry only reopens the last batch."""
+        attempt = self._masked_grid.failed_attempt if self._masked_grid else None
+        with contextlib.suppress(errors.JournalUnusable):
+            if unsent_batch := self._service.driver.unsent_batch:
+                self._journal.replace_fact(schema.UNSENT, unsent_batch)
+            if attempt is not None:
+                self._journal.replace_fact(schema.ATTEMPT, attempt.model_dump_json())
+
     def _about_lost_journal(self) -> str:
         """Return a sentence if finished rounds are repeated. A confidential training never resumes."""
         reached = self._config.reached_round
@@ -252,9 +261,15 @@ class Aggregator:
 
     def _about_masks(self, ended: final_report.Finished) -> list[str]:
         """Return what masks have changed, for a result and for an error that they may have caused."""
+        if self._masked_grid is None:
+            return []
         has_result = ended.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
         has_crashed = ended.reason == reasons.TrainingReason.SERVER_APP_FAILED
-        return self._masked_grid.notes() if self._masked_grid and (has_result or has_crashed) else []
+        may_lack_clusters = has_crashed or ended.reason in _TOO_FEW_CLUSTERS
+        notes = self._masked_grid.describe_failed_attempt() if may_lack_clusters else []
+        if has_result or has_crashed:
+            notes += self._masked_grid.notes()
+        return notes
 
     def _store_model(
         self, store: model_saving.ModelSaver, finished: final_report.Finished
@@ -407,8 +422,9 @@ class Aggregator:
             with contextlib.suppress(kept_rounds.RoundsOver), averages.used(self._spool):
                 app(app_grid, context)
             return
+        self._masked_grid = app_grid
         app_grid.fix_members(self._plain_ids)
-        self._masked_grid, supervisor = app_grid, app_grid.supervisor
+        supervisor = app_grid.supervisor
         with (
             contextlib.suppress(kept_rounds.RoundsOver),
             averages.used(self._spool, supervisor.for_flowers_average),

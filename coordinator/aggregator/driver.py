@@ -172,6 +172,8 @@ class Driver:
         self._on_change = on_change
         self._sessions: dict[int, Session] = {}
         self._pushed: dict[str, Push] = {}
+        self._errored: dict[str, Push] = {}
+        """Messages of open batches whose app has failed. They may get another attempt."""
         self._ledger = client_ledger.ClientLedger({}, lambda *_: None, client_ledger.NoJournal())
         self._sent_before: dict[int, list[str]] = {}
         """By node that has not connected yet, the open messages that an earlier process has sent to it."""
@@ -616,6 +618,7 @@ class Driver:
                 else:  # the next process must know the id that the client answers
                     self._when_durable(self._send, message_id, node)
             case instructions.RenewMessage(message_id, node):
+                self._take_back_error(message_id)
                 self._ledger.renew(message_id, node)
             case instructions.KeepError(message_id, node, error):
                 self._ledger.give_up(message_id, node, (error.code, error.reason))
@@ -709,6 +712,8 @@ class Driver:
                 self._write(reply)
             # Error replies of a client are passed on unchanged. Others are created here.
             is_app_error = reply is not None and isinstance(reply.verdict, events.Errored)
+            if is_app_error:
+                self._errored[message_id] = push
             message = (
                 reply.build(message_id)
                 if is_app_error and reply
@@ -726,10 +731,21 @@ class Driver:
         with self._settled_lock:
             self._settled[message_id] = Fetched(message, outcome_entry)
 
+    def _take_back_error(self, message_id: str) -> None:
+        if (push := self._errored.pop(message_id, None)) is None:
+            return
+        self._pushed[message_id] = push
+        with self._settled_lock:
+            self._settled.pop(message_id, None)
+        self._journal.append(entries.Dropped(message_id=message_id))
+        self._progress.recorder.reopen(message_id, events.Kind.TRAIN.value, self._machine.cluster(push.node))
+
     def _transferred(self, push: Push) -> tuple[int, int]:
         return self._progress.bytes_of(self._machine.cluster(push.node))
 
     def _close(self, batch_id: str, message_ids: Sequence[str], missing: Sequence[str]) -> None:
+        for message_id in message_ids if self._errored else ():
+            self._errored.pop(message_id, None)
         for message_id in missing:
             if push := self._pushed.pop(message_id, None):
                 self._miss(push)

@@ -30,6 +30,12 @@ ERROR_CHARACTERS = 400
 NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
 """A script's client sends this as its only line of log, and the training's last message repeats it."""
 
+ROUND_IS_FINAL = (
+    "Secure aggregation cannot repeat this round with the missing clusters, because the difference of two "
+    "sums would reveal their updates."
+)
+"""The aggregator adds this to a failure, and the coordinator then advises no retry."""
+
 CORRECT_THE_CLIENT_APP = "correct the ClientApp"
 """The next step after ClientAppFailed. A simulation replaces it if it knows that a file is missing."""
 

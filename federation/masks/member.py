@@ -117,6 +117,11 @@ class Member:
     def index(self) -> int:
         return self._round.offer.member
 
+    @property
+    def round_number(self) -> int:
+        """The number in the current round's label. A retry repeats it in a new series."""
+        return next(reversed(self.memory.numbers.values()))
+
     def masks(self, accepted: rules.Round) -> list[ring.Mask]:
         """Return the masks for an update. It may leave only after `use_masks`."""
         self._check_current(accepted.view)

@@ -158,11 +158,17 @@ class FilteredEdge:
         )
         routes.RouteDirectory(self.path / "routes").publish(route)
 
-    def reassign(self, dataset: str) -> None:
+    def reassign(self, dataset: str, data_revision: int = 0) -> None:
         """Give the route another data set, and the client a pass for it."""
         published = routes.RouteDirectory(self.path / "routes")
-        published.publish(published.read()[NAME].model_copy(update={"dataset": dataset}))
-        holder = local_certificates.Pass(NAME, 0, local_certificates.compute_purpose(dataset, ""))
+        published.publish(
+            published.read()[NAME].model_copy(
+                update={"dataset": dataset, "data_revision": data_revision or None}
+            )
+        )
+        holder = local_certificates.Pass(
+            NAME, 0, local_certificates.compute_purpose(dataset, "", data_revision)
+        )
         directory.write(
             self.path / "pass", local_certificates.Authority(self.path / "pass-authority").issue(holder)
         )

@@ -380,6 +380,35 @@ async def test_a_stored_reply_does_not_leave_under_another_rule(tmp_path: pathli
         assert "changed the rule" in (await edge.hub.receive()).header.error.reason
 
 
+@pytest.mark.parametrize(("examples", "leaves"), [(39, True), (38, False), (None, False)])
+async def test_a_stored_reply_leaves_after_the_examples_were_corrected(
+    tmp_path: pathlib.Path, examples: int | None, leaves: bool
+) -> None:
+    async with running(tmp_path, minimum_examples=39) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.client.receive()
+        await edge.client.send(reply("m1", records(TRAINED)))
+        await edge.hub.until("begin")
+        await edge.stop()
+        published = routes.RouteDirectory(tmp_path / "routes")
+        (route,) = published.read().values()
+        published.publish(route.model_copy(update={"examples": examples}))
+        await edge.start()
+        assert (await edge.hub.receive()).header.has_content == leaves
+
+
+async def test_a_restarted_gate_names_the_message_that_it_would_not_answer_again(
+    tmp_path: pathlib.Path,
+) -> None:
+    async with running(tmp_path) as edge:
+        await edge.hub.send(message("m1", MODEL))
+        await edge.client.receive()
+        await edge.hub.say(withdrawn=pb.MessageWithdrawn(message_id="m1"))
+        await waiting.until_async(lambda: not list(edge.spool.glob("*.message")))
+        hello, _ = await edge.restart()
+        assert hello.last_settled == "m1"
+
+
 async def test_a_stored_reply_leaves_after_the_edges_files_have_moved(tmp_path: pathlib.Path) -> None:
     """A resumed simulation has its state in a new directory."""
     async with running(tmp_path) as edge:

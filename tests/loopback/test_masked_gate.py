@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pathlib
+import shutil
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -13,7 +14,7 @@ from flwr.app import Array, ArrayRecord
 from edge_agent.gate import routes
 from federation.masks import member, messages
 from federation.policy import members
-from federation.wire import codec
+from federation.wire import codec, frames
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import filtered_edge as fakes
 
@@ -54,18 +55,22 @@ async def answer_to(edge: fakes.FilteredEdge, sent: codec.OutgoingMessage) -> pb
     return header
 
 
-async def step(edge: fakes.FilteredEdge, number: int, request: messages.Message) -> pb.MessageHeader:
+async def step(
+    edge: fakes.FilteredEdge, number: int, request: messages.Message, series: str = "a"
+) -> pb.MessageHeader:
     header = pb.MessageHeader(
-        message_id=f"a-{number}", group_id=f"a-{number}", message_type=messages.MESSAGE_TYPE
+        message_id=f"{series}-{number}", group_id=f"{series}-{number}", message_type=messages.MESSAGE_TYPE
     )
     messages.attach(header, request)
     return await answer_to(edge, codec.OutgoingMessage(header, {}))
 
 
 async def invited(
-    edge: fakes.FilteredEdge, question: codec.OutgoingMessage | None = None
+    edge: fakes.FilteredEdge, question: codec.OutgoingMessage | None = None, series: str = "a"
 ) -> tuple[messages.Invitation, messages.View]:
-    identity = messages.parse(messages.Identity, messages.text_in(await step(edge, 1, messages.Introduce())))
+    identity = messages.parse(
+        messages.Identity, messages.text_in(await step(edge, 1, messages.Introduce(), series))
+    )
     secrets = (b"a" * 32, b"b" * 32)
     others = [
         member.Member(key, identity.terms, 9, 3, None, member.Memory(sealing_key=key)) for key in secrets
@@ -75,8 +80,8 @@ async def invited(
         invited=(0, 1, 2),
         question=messages.question_of((question or fakes.message("", MODEL)).header),
     )
-    own = messages.parse(messages.Offered, messages.text_in(await step(edge, 2, invitation)))
-    offers = (other.offer(invitation, "a-2", other.signing_key).offer for other in others)
+    own = messages.parse(messages.Offered, messages.text_in(await step(edge, 2, invitation, series)))
+    offers = (other.offer(invitation, f"{series}-2", other.signing_key).offer for other in others)
     return invitation, messages.View(offers=(own.offer, *offers))
 
 
@@ -107,8 +112,46 @@ async def test_a_restarted_gate_does_not_use_its_masks_again(edge: fakes.Filtere
     assert (await edge.exchange(train("a-3", view), fakes.records(UPDATE))).header.has_content
     await edge.restart()
     await step(edge, 4, messages.Introduce())
-    again = await edge.exchange(train("a-5", view), fakes.records(MODEL))
-    assert (again.header.reply_to_message_id, again.header.HasField("error")) == ("a-5", True)
+    again = await answer_to(edge, train("a-5", view))
+    assert again.HasField("error")
+
+
+async def test_two_gates_with_equal_state_choose_different_secrets(edge: fakes.FilteredEdge) -> None:
+    await step(edge, 0, messages.Introduce())
+    await edge.stop()
+    shutil.copytree(edge.state, edge.path / "copy")
+    offers = []
+    for _ in range(2):
+        shutil.rmtree(edge.state)
+        shutil.copytree(edge.path / "copy", edge.state)
+        edge.hub = fakes.Peer(pb.AggregatorFrame, frames.client_frames)
+        await edge.start()
+        _, view = await invited(edge)
+        offers.append(view.offers[0])
+        await edge.stop()
+    first, second = offers
+    assert first.context == second.context
+    assert first.mask_key != second.mask_key and first.seed_digest != second.seed_digest
+
+
+@pytest.mark.parametrize(("scale", "revision", "is_asked"), [(1, 0, False), (1, 1, True), (1e12, 0, True)])
+async def test_a_repeated_round_asks_the_app_only_for_new_data_or_a_usable_update(
+    edge: fakes.FilteredEdge, scale: float, revision: int, is_asked: bool
+) -> None:
+    _, view = await invited(edge)
+    await edge.exchange(train("a-3", view), fakes.records({"weights": UPDATE["weights"] * scale}))
+    await edge.stop()
+    edge.reassign("rows", revision)
+    await edge.start()
+    _, view = await invited(edge, series="a.b")
+    await reroute(edge, examples=fakes.EXAMPLES - 1)
+    await edge.hub.send(train("a.b-3", view))
+    if is_asked:
+        assert (await edge.client.receive()).header.message_id == "a.b-3"
+        await edge.client.send(fakes.reply("a.b-3", fakes.records(UPDATE)))
+    while (reply := await edge.hub.receive()).header.reply_to_message_id != "a.b-3":
+        pass
+    assert fakes.content_of(reply)["metrics"]["num-examples"] == view.offers[0].weight == fakes.EXAMPLES
 
 
 async def test_a_gate_with_damaged_state_is_no_member(edge: fakes.FilteredEdge) -> None:
@@ -159,7 +202,7 @@ async def test_the_arrays_of_a_query_leave_masked_and_only_once(open_edge: fakes
     assert COUNTS[:1].tobytes() not in open_edge.hub.heard
     assert messages.PLAN_RECORD.encode() not in open_edge.client.heard
     sent.header.message_id = "a-4"
-    assert (await open_edge.exchange(sent, fakes.records({"counts": COUNTS + 1}))).header.HasField("error")
+    assert (await answer_to(open_edge, sent)).HasField("error")
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ during the crash. The random generators are seeded (`federation/flower/randomnes
 - `entries` defines what is recorded, `database` writes it, and `segments` stores the bytes of arrays.
 - `reader` reads a journal, `damage` checks it, and `recovery` decides whether the training resumes from it.
 - `replay` finds the answer to each call, and `message_ids` names new messages.
-- `reopening` prepares the journal of a failed training for a retry.
+- `reopening` prepares the journal of a failed training for a retry, with the help of `masked_attempts`.
 - `retention` decides when a snapshot replaces the entries of old rounds.
 - `round_report` shows a journal to users.
 

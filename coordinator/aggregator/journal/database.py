@@ -334,13 +334,18 @@ class Journal:
         """
         if retry == 0 or str(retry) == self.facts.get(schema.RETRY):
             return
-        facts = {schema.RETRY: str(retry), schema.UNSENT: ""}
+        facts = {
+            schema.RETRY: str(retry),
+            schema.UNSENT: "",
+            schema.RETRIED_ATTEMPT: self.facts.get(schema.ATTEMPT, ""),
+        }
         changes: reopening.Changes = {}
         if self.recovered:  # the new prefix also tells the next process that numbers may have gaps
             prefix = facts[schema.PREFIX] = outbox.another_prefix(
                 self.facts[schema.PREFIX], secrets.token_hex(4)
             )
-            changes = reopening.changes(self.recovered, prefix, self.facts.get(schema.UNSENT, ""))
+            changes = reopening.plan_changes(self.recovered, prefix, self.facts)
+            facts[schema.DISCARDED_IDS] = " ".join(reopening.list_discarded_ids(self.recovered, changes))
 
         def work() -> None:
             with self._failures():

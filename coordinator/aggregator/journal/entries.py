@@ -135,8 +135,8 @@ class Pulled(Entry):
 
 
 class Dropped(Entry):
-    """A late reply that was kept for the next round will not be used, because its cluster no longer takes
-    part.
+    """A received reply will not be used. Either it is late and its cluster no longer takes part, or it is an
+    error and its message is sent again.
     """
 
     entry: Literal["Dropped"] = "Dropped"

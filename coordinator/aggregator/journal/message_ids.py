@@ -33,6 +33,8 @@ class MessageIds:
         """It changes when entries are discarded or opened again."""
         self._last_numbers: dict[str, int | None] = {self._prefix: None}
         """By prefix; None: no limit."""
+        self._discarded_ids = frozenset(journal.facts.get(schema.DISCARDED_IDS, "").split())
+        """A retry has removed these messages on purpose, so their replies are no sign of lost work."""
         if schema.PREFIX in journal.facts:
             self._last_numbers |= _prefixes_in(entry for entry, _ in journal.recovered) | _stored(journal)
             self._take_prefix(recorded_ids)
@@ -53,6 +55,9 @@ class MessageIds:
 
     def is_recorded(self, message_id: str) -> bool:
         """Whether the journal has this message, or a snapshot of its rounds. Any text is a valid argument."""
+        without_attempt = message_id.rpartition(".")[0]
+        if message_id in self._discarded_ids or without_attempt in self._discarded_ids:
+            return True
         last_number = self._last_numbers.get(message_id.partition("-")[0], -1)
         return last_number is None or outbox.number_of(message_id) <= last_number
 

@@ -163,7 +163,11 @@ class Replay:
                 self._closed[entry.batch_id] = entry.outcomes
             case entries.Received():
                 self._received[entry.message_id] = entry  # an error may be followed by another attempt
-            case entries.Dropped() | entries.Resumed():
+            case entries.Dropped():
+                reply = self._received.get(entry.message_id)
+                if reply is not None and isinstance(reply.verdict, entries.FailedReply):
+                    del self._received[entry.message_id]
+            case entries.Resumed():
                 pass
 
     def _add_nodes_call(self, position: int, entry: entries.NodesGiven) -> None:

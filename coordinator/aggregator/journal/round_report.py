@@ -83,7 +83,10 @@ def timeline(journal: reader.Contents) -> list[dict[str, Any]]:
                 for outcome in pulled.outcomes:
                     _settle(messages, outcome)
             case entries.Dropped(message_id=message_id):
-                if (message := messages.get(message_id)) is not None:
+                message = messages.get(message_id)
+                if message is not None and message["verdict"] == "Failed":  # it is sent again
+                    message.update(outcome="Waiting", verdict="", detail="")
+                elif message is not None:
                     message["detail"] = (
                         "the late reply was dropped: its cluster had left, or late ones count no more"
                     )

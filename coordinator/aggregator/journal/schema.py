@@ -61,6 +61,15 @@ RETRY = "retry"
 UNSENT = "unsent"
 """The fact with the id of a batch that had too few clusters, so that none of its messages was sent."""
 
+ATTEMPT = "masked-attempt"
+"""The fact with the attempt of secure aggregation in which the training failed. See `masked_attempts`."""
+
+RETRIED_ATTEMPT = "retried-attempt"
+"""The same at the time of the last retry."""
+
+DISCARDED_IDS = "discarded-ids"
+"""The fact with the messages that the last retry has removed, separated by spaces."""
+
 DROPPED = "dropped"
 """The fact with the reason why the arrays of replies were deleted."""
 

@@ -15,10 +15,11 @@ from typing import NoReturn, TypeVar
 from flwr.app import Message, RecordDict
 
 from coordinator.aggregator import driver
-from coordinator.aggregator.journal import entries
+from coordinator.aggregator.journal import entries, masked_attempts, replay
 from coordinator.aggregator.masked import rounding, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
 from coordinator.aggregator.serverapp import grid, observer
+from federation.api import failures as api_failures
 from federation.api import gate_terms, reasons
 from federation.api import sentences as api_sentences
 from federation.flower import messages as flower_messages
@@ -43,12 +44,23 @@ class _Attempt:
 
     failures: by node, the code and text of its first error.
     answers: by member, its last valid reply to a step.
+    recorded: its batches in the journal.
+    is_final: no retry can bring the missing clusters into its sum.
     """
 
     number: int
     timeout: float | None = None
     failures: dict[int, tuple[int, str]] = dataclasses.field(default_factory=dict)
     answers: dict[int, Message] = dataclasses.field(default_factory=dict)
+    step: masked_attempts.Step = masked_attempts.Step.KEYS
+    recorded: masked_attempts.Attempt = dataclasses.field(default_factory=masked_attempts.Attempt)
+    is_final: bool = False
+    thread: int = dataclasses.field(default_factory=threading.get_ident)
+
+    def add_batch(self, batch_id: str) -> None:
+        self.recorded = masked_attempts.Attempt(
+            batch_ids=(*self.recorded.batch_ids, batch_id), step=self.step
+        )
 
     def fail(self, node: int, why: str, code: int = instructions.REPLY_REFUSED) -> None:
         self.failures.setdefault(node, (code, why))
@@ -56,6 +68,10 @@ class _Attempt:
 
 class MaskedGrid(grid.HanseGrid):
     """Call `fix_members` before the app runs."""
+
+    _members: tuple[messages.Identity, ...] = ()
+    _attempt: _Attempt | None = None
+    """The last attempt, until it has succeeded with all of its clusters or the app has gone on."""
 
     def fix_members(self, plain_ids: int = 0) -> None:
         """Ask the gates of the connected clusters for their keys. Raises: TrainingOver.
@@ -78,7 +94,7 @@ class MaskedGrid(grid.HanseGrid):
         self._one_round = threading.Lock()
         self._strangers: set[int] = set()
         self._member_nodes = [node.node for node in super()._nodes()][: gate_terms.MAXIMUM_MEMBERS]
-        attempt = _Attempt(0)
+        attempt = self._attempt = _Attempt(0)
         identities = self._ask(
             attempt,
             dict.fromkeys(range(len(self._member_nodes)), messages.Introduce()),
@@ -90,6 +106,16 @@ class MaskedGrid(grid.HanseGrid):
         self._member_nodes = [self._member_nodes[index] for index in identities]
         self._members = tuple(identities.values())
         self._capabilities = [updates.capability_in(attempt.answers[index]) for index in identities]
+        self._attempt = None
+
+    @property
+    def failed_attempt(self) -> masked_attempts.Attempt | None:
+        """The attempt in which the training has ended, for a retry."""
+        return None if self._attempt is None else self._attempt.recorded
+
+    def describe_failed_attempt(self) -> list[str]:
+        """Return a sentence if a retry cannot repeat the round in which the training has failed."""
+        return [api_failures.ROUND_IS_FINAL] if self._attempt is not None and self._attempt.is_final else []
 
     def _check_strategy(self, strategy: object) -> None:
         strategies.check(strategy)
@@ -106,6 +132,8 @@ class MaskedGrid(grid.HanseGrid):
 
     def notes(self) -> list[str]:
         """Return sentences about what masks have changed, for the end of the training."""
+        if not self._members:
+            return []
         causes = collections.defaultdict(list)
         for node, capability in zip(self._member_nodes, self._capabilities, strict=True):
             if capability in _WHY_NO_OWN_ARRAYS:
@@ -119,6 +147,8 @@ class MaskedGrid(grid.HanseGrid):
 
     def _phase(self, messages: Iterable[Message]) -> grid.Phase | None:
         phase = super()._phase(messages)
+        if not self._one_round.locked():
+            self._attempt = None
         if phase is not None and phase.sent[0][0].has_content():
             self.check_result(dict(phase.sent[0][0].content))
         return phase
@@ -150,11 +180,20 @@ class MaskedGrid(grid.HanseGrid):
             for header in headers:
                 messages.attach(header, plan)
         with self._one_round:
-            attempt = _Attempt(phase.number, timeout)
+            attempt = self._attempt = _Attempt(phase.number, timeout)
             try:
-                return self._masked_round(phase, attempt)
+                replies = self._masked_round(phase, attempt)
             except messages.StepRefused as refusal:
                 self._give_up(attempt, str(refusal))
+            if sum(not reply.has_error() for reply in replies) == len(phase.sent):
+                self._attempt = None
+            return replies
+
+    def _begin(self, phase: grid.Phase, *, waits: bool) -> replay.Batch:
+        batch = super()._begin(phase, waits=waits)
+        if (attempt := self._attempt) is not None and attempt.thread == threading.get_ident():
+            attempt.add_batch(batch.pushed.batch_id)
+        return batch
 
     def _capability(self, headers: Sequence[pb.MessageHeader]) -> messages.Capability:
         """Return what the gates of all of these messages can do."""
@@ -206,6 +245,7 @@ class MaskedGrid(grid.HanseGrid):
         current = rules.Round(messages.View(offers=tuple(answer.offer for answer in offered.values())))
 
         # 2. Clients train, by the rules of every round.
+        attempt.step = masked_attempts.Step.UPDATES
         nodes = {self._member_nodes[member] for member in offered}
         sent = [pair for pair in phase.sent if pair[0].metadata.dst_node_id in nodes]
         for _, outgoing in sent:
@@ -226,6 +266,7 @@ class MaskedGrid(grid.HanseGrid):
             self._driver.check_round(phase.number, len(arrived), failures)
 
         # 3. Gates sign who arrived. Those without a reply may hang, so they are asked only if needed.
+        attempt.step = masked_attempts.Step.SIGNATURES
         receipts = {member: update.receipt.signature for member, update in arrived.items()}
         arrivals = messages.Arrivals(view=current.view, receipts=receipts)
         digest = arrivals.digest()
@@ -244,8 +285,18 @@ class MaskedGrid(grid.HanseGrid):
             )
 
         # 4. Gates reveal their shares.
+        attempt.step = masked_attempts.Step.SHARES
         requests = {holder: unmasking.request(holder, arrivals, signatures, offered) for holder in signatures}
-        masks = unmasking.opposite_masks(current, arrived, self._ask(attempt, requests, messages.Shares))
+        shares = self._ask(attempt, requests, messages.Shares)
+        # A retry can ask a silent gate again, but a gate that has refused would refuse again.
+        silent = {
+            holder
+            for holder in requests.keys() - shares.keys()
+            if attempt.failures[self._member_nodes[holder]][0] in _OF_THE_HUB
+        }
+        attempt.is_final = not silent or current.shortfall(arrived, silent | shares.keys()) > 0
+        masks = unmasking.opposite_masks(current, arrived, shares)
+        attempt.is_final = True
         weight = sum(current.grid.weights[member] for member in arrived)
         combined = updates.combined(
             list(arrived.values()), masks, weight, self._spool_directory, self._rounding.see

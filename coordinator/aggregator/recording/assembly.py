@@ -216,6 +216,11 @@ class Assembler:
             if cluster:  # otherwise the node is unknown
                 self._open[message_id] = _Open(name, cluster, phase.clusters.setdefault(cluster, _Reply(at)))
 
+    def reopen(self, at: float, message_id: str, name: str, cluster: str) -> None:
+        """Expect another result for a message of the current round. name: of its phase."""
+        reply = self._phase(name, at).clusters.setdefault(cluster, _Reply(at))
+        self._open[message_id] = _Open(name, cluster, reply)
+
     def settled(
         self,
         at: float,

@@ -163,6 +163,10 @@ class Recorder:
 
         self._defer(settle)
 
+    def reopen(self, message_id: str, phase: str, cluster: str) -> None:
+        """Expect another result for a message whose error gets another attempt."""
+        self._defer(lambda at: self._assembler.reopen(at, message_id, phase, cluster))
+
     def reported(self, report: instructions.ReportCluster) -> None:
         """The round machine has reported the state of a cluster."""
         self._defer(lambda _: self._assembler.reported(report))

@@ -29,7 +29,7 @@ _REMEMBERED_MESSAGES = 10_000
 _REMEMBERED_OF_EACH_NODE = 100
 
 # The kinds of timers. At equal times, those that end single messages come before those that close a batch.
-EXPIRY, GRACE, DEADLINE, ROUND_GRACE, RETRY = range(5)
+EXPIRY, GRACE, DEADLINE, ROUND_GRACE, RETRY, THREADS = range(6)
 
 
 class Batches(records.Ledger):
@@ -101,6 +101,7 @@ class Batches(records.Ledger):
             batch.add(message)
         if _is_round(batch):
             self._training_round.asked.update(message.node for message in batch.messages)
+            self._training_round.active_at = self._now
         batch.pending = {message.node: self._node(message.node).name for message in batch.in_order()}
         if not self._live:
             self._abandon(batch, *self._end)
@@ -171,6 +172,22 @@ class Batches(records.Ledger):
                 self._report_cluster(node, reasons.ClusterState.TRAINING)
 
     def _check_batch(self, batch: records.BatchRecord) -> None:
+        """Act on a change of a batch. It may also decide about the earlier errors of its round."""
+        errored = [message for message in self._training_round.errored.values() if self._may_reopen(message)]
+        # Errors of one batch and attempt share the decision, and a round may have a thousand.
+        decisions: dict[tuple[str, int], bool] = {}
+        for message in errored:
+            attempt = (message.batch.batch_id if message.batch.checked else "", message.retries)
+            if attempt not in decisions:
+                decisions[attempt] = retries.is_due(message, self._training_round, self._rules)
+            if decisions[attempt] and self._node(message.node).reachable:
+                self._reopen(message)
+        self._close_if_done(batch)
+        for message in errored:
+            if message.batch is not batch:
+                self._close_if_done(message.batch)
+
+    def _close_if_done(self, batch: records.BatchRecord) -> None:
         """Close the batch if it meets the rules and waits for no more replies.
 
         Replies from before a restart are evaluated together, so that a batch which was closed with all of
@@ -182,7 +199,10 @@ class Batches(records.Ledger):
             self._move_deadline(batch, deadlines.end_of(batch))
         if batch.checked and not self._enforce(self._tally(batch), batch.rules, batch.round, batch.batch_id):
             return
-        if not batch.unsettled:
+        if not batch.unsettled and retries.awaits_others(batch, self._training_round, self._rules, self._now):
+            if (due := self._training_round.active_at + retries.THREADS_SECONDS) > self._now:
+                self._set_timer(due, THREADS, batch.batch_id)
+        elif not batch.unsettled:
             self._close(batch)
         elif batch.is_overdue:
             self._close_without(batch)
@@ -357,11 +377,8 @@ class Batches(records.Ledger):
         message.batch.unreplayed.discard(reply.message_id)
         if message.node != reply.node:
             self._discard(reply, WhyDiscarded.NODE_MISMATCH)
-        elif message.is_open and self._is_retry_due(message, reply.verdict):
-            self._retry(message, reply)
         elif message.is_open:
-            self._answer(message, reply)
-            self._emit(instructions.ConfirmReply(reply.message_id, reply.node))
+            self._answer_or_retry(message, reply)
         else:
             before = message.state
             self._step_message(message, _fact(reply.verdict))
@@ -375,20 +392,44 @@ class Batches(records.Ledger):
                 self._discard(reply, WhyDiscarded.DUPLICATE if before in _ANSWERED else WhyDiscarded.LATE)
         self._check_batch(message.batch)
 
-    def _is_retry_due(self, message: records.MessageRecord, verdict: events.Verdict) -> bool:
-        return isinstance(verdict, events.Errored) and retries.is_due(
-            message, verdict, self._node(message.node), self._training_round, self._rules
-        )
+    def _answer_or_retry(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
+        verdict, node = reply.verdict, self._node(message.node)
+        if isinstance(verdict, events.Errored) and retries.may_help(message, verdict, node, self._rules):
+            message.app_error = verdict
+            self._training_round.errored[message.message_id] = message
+        if message.app_error and retries.is_due(message, self._training_round, self._rules):
+            self._discard(reply, WhyDiscarded.TRIED_AGAIN)
+            self._retry(message)
+        else:
+            self._answer(message, reply)
+            self._emit(instructions.ConfirmReply(reply.message_id, reply.node))
 
-    def _retry(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
-        """Leave a message open that was answered with an error, and send it again after a delay."""
-        assert isinstance(reply.verdict, events.Errored)
+    def _may_reopen(self, message: records.MessageRecord) -> bool:
+        batch = message.batch
+        return message.app_error is not None and batch.batch_id in self._open_batches and not batch.is_overdue
+
+    def _reopen(self, message: records.MessageRecord) -> None:
+        """Take back an error that the round could bear until other clusters failed."""
+        node = self._node(message.node)
+        self._step_message(message, MessageFact.TRIED_AGAIN)
+        if node.state is transitions.Node.CONNECTED:
+            self._step_message(message, MessageFact.LINK_BACK)
+        node.open[message.message_id] = message
+        message.batch.reopen(message, node.name)
+        self._training_round.failed.pop(node.node, None)
+        if message.expires_at is not None:
+            self._set_timer(message.expires_at, EXPIRY, message.message_id)
+        self._retry(message)
+
+    def _retry(self, message: records.MessageRecord) -> None:
+        """Send an open message again after a delay, because its app has failed."""
+        error, message.app_error = message.app_error, None
+        assert error is not None
         delay = retries.delay_seconds(message.retries)
         message.retries += 1
-        self._discard(reply, WhyDiscarded.TRIED_AGAIN)
         self._emit(instructions.RenewMessage(message.message_id, message.node))
         self._set_timer(self._now + delay, RETRY, message.message_id)
-        node, (reason, text) = self._node(message.node), _about_error(reply.verdict)
+        node, (reason, text) = self._node(message.node), _about_error(error)
         next_step = f"retry {message.retries} of {self._rules.maximum_retries} in {sentences.seconds(delay)}"
         self._report_cluster(node, reasons.ClusterState.TRAINING, reason, text, next_step=next_step)
 
@@ -514,8 +555,12 @@ class Batches(records.Ledger):
         elif isinstance(outcome, instructions.Error):
             failure = round_rules.Failure(node.name, why)
         message.batch.count(message, failure)
-        if failure is not None and _is_round(message.batch):
-            self._training_round.failed[node.node] = failure
+        if _is_round(message.batch):
+            self._training_round.active_at = self._now
+            if failure is None:
+                self._training_round.reported.add(node.node)
+            else:
+                self._training_round.failed[node.node] = failure
         self._emit(instructions.SettleMessage(message.message_id, outcome))
 
     def _end_messages_of(self, node: records.NodeRecord, fact: MessageFact, code: int, why: str) -> None:

@@ -95,7 +95,10 @@ class WithdrawMessage:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class RenewMessage:
-    """Begin another attempt at a message: from now on, its client takes it for a new one."""
+    """Begin another attempt at a message: from now on, its client takes it for a new one.
+
+    If the message was settled with an error, that result no longer counts.
+    """
 
     message_id: str
     node: int

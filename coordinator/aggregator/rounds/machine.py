@@ -37,7 +37,8 @@ Late replies: see training.LateReplies. A late reply is always discarded if it i
 the same node, so that an old update never follows a newer one. It counts only for the same action, and in the
 same start of a strategy.
 
-An error reply that would end the training leaves its message open for another attempt; see `retries`.
+Error replies that would end the training get another attempt; see `retries`. RenewMessage then takes back a
+message's earlier result.
 """
 
 from __future__ import annotations
@@ -466,6 +467,8 @@ class RoundMachine(batches.Batches):
             elif kind == batches.GRACE:
                 if not self._node(int(key)).pending_reason:
                     self._grace_over(self._node(int(key)))
+            elif kind == batches.THREADS:
+                self._close_if_done(self._open_batches[str(key)])
             elif kind == batches.ROUND_GRACE:
                 self._round_grace_over(self._open_batches[str(key)])
             elif not self._extend_deadline(self._open_batches[str(key)]):

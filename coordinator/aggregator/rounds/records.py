@@ -85,6 +85,7 @@ class MessageRecord:
     message_type: str = ""
     error: instructions.Error | None = None  # its result, unless that is a reply of its node
     retries: int = 0
+    app_error: events.Errored | None = None  # its result, while another attempt may replace that
     examples: int | None = None
     progress: events.TransferAdvanced | None = None
     downloaded_bytes: int = 0
@@ -147,6 +148,15 @@ class BatchRecord:
         elif self._left[message.node] == 0 and message.node not in self.failed:
             self.reported.add(message.node)
 
+    def reopen(self, message: MessageRecord, name: str) -> None:
+        """Take back the error of a message. name: of its cluster."""
+        self.unsettled += 1
+        self._left[message.node] += 1
+        siblings = (other for other in self.messages if other.node == message.node)
+        if all(other.is_open or other.state is transitions.Message.ACCEPTED for other in siblings):
+            del self.failed[message.node]
+            self.pending = dict(sorted({**self.pending, message.node: name}.items()))
+
     @property
     def title(self) -> str:
         return "masks" if self.is_for_gates else self.kind.lower()
@@ -187,12 +197,17 @@ class RoundRecord:
     """All Train batches of one round. rules: those at its start.
 
     asked_before: how many nodes the previous round asked. The older API asks them one by one.
+    errored: the messages that have had an error which may be transient, by id.
+    active_at: when a message was last sent or settled.
     """
 
     number: int
     rules: round_rules.RoundRules
     asked_before: int = 0
     asked: set[int] = dataclasses.field(default_factory=set)
+    reported: set[int] = dataclasses.field(default_factory=set)
+    errored: dict[str, MessageRecord] = dataclasses.field(default_factory=dict)
+    active_at: float = 0.0
     failed: dict[int, round_rules.Failure] = dataclasses.field(default_factory=dict)
 
 

@@ -2,6 +2,9 @@
 
 A strategy expects error replies, and gets them as long as the round can do without that cluster. Only an
 error that would end the training is tried again.
+
+The order of arrival must not matter. So all errors of one attempt share one decision: if the round cannot do
+without these clusters together, each gets its message again, also one whose error came first.
 """
 
 from __future__ import annotations
@@ -19,29 +22,69 @@ LEAST_OVERTIME_SECONDS = 10.0
 DEADLINES_OF_A_LATE_REPLY = 10
 """How long an app may work if its late reply still counts."""
 
+THREADS_SECONDS = 1.0
+"""How long the threads of Flower's older API may take to send the next message of a round."""
 
-def is_due(
+
+def may_help(
     message: records.MessageRecord,
     error: events.Errored,
     node: records.NodeRecord,
-    training_round: records.RoundRecord,
     rules: round_rules.RoundRules,
 ) -> bool:
-    """Whether to send an open message again that a node has answered with an error."""
+    """Whether an error may be transient, and its message may have another attempt."""
     # A gate names a refusal that lasts, such as a spent budget. It only hides the failures of an app.
     is_refusal = error.code == release.STOPPED_CODE and not error.reason.endswith(release.WITHHELD)
-    if is_refusal or not node.has_trained or message.retries >= rules.maximum_retries:
-        return False
     batch = message.batch
-    if batch.checked:
-        recipients, failed, is_tolerant = batch.recipients, {*batch.failed, node.node}, batch.tolerant
-    elif batch.is_of_older_api and batch.kind is events.Kind.TRAIN:
-        recipients = max(len(training_round.asked), training_round.asked_before)
-        failed, is_tolerant = {*training_round.failed, node.node}, False
-    else:
+    has_quorum = batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
+    return has_quorum and not is_refusal and node.has_trained and message.retries < rules.maximum_retries
+
+
+def is_due(
+    message: records.MessageRecord, training_round: records.RoundRecord, rules: round_rules.RoundRules
+) -> bool:
+    """Whether the round cannot do without all clusters that have failed in this message's attempt."""
+    batch = message.batch
+    failed = {message.node, *(batch.failed if batch.checked else training_round.failed)}
+    for other in training_round.errored.values():
+        if other.retries > message.retries and (other.batch is batch or not batch.checked):
+            failed.add(other.node)
+    return not _meets_rules(
+        batch, training_round, rules, _count_recipients(batch, training_round) - len(failed)
+    )
+
+
+def awaits_others(
+    batch: records.BatchRecord, training_round: records.RoundRecord, rules: round_rules.RoundRules, now: float
+) -> bool:
+    """Whether the older API must not get a batch's error yet, because other clusters may still fail.
+
+    Each of its messages is a batch, and an error that a thread has got cannot be taken back.
+    """
+    if batch.checked or batch.is_overdue or not any(message.app_error for message in batch.messages):
         return False
-    at_best = round_rules.Tally(recipients, recipients - len(failed), tolerant=is_tolerant)
-    return round_rules.check(at_best, batch.rules, rules) is not None
+    retried = {message.node for message in training_round.errored.values() if message.retries}
+    if _meets_rules(batch, training_round, rules, len(training_round.reported - retried)):
+        return False
+    if training_round.asked - training_round.reported - training_round.failed.keys():
+        return True
+    may_ask_more = len(training_round.asked) < training_round.asked_before
+    return may_ask_more and now < training_round.active_at + THREADS_SECONDS
+
+
+def _count_recipients(batch: records.BatchRecord, training_round: records.RoundRecord) -> int:
+    return batch.recipients if batch.checked else max(len(training_round.asked), training_round.asked_before)
+
+
+def _meets_rules(
+    batch: records.BatchRecord,
+    training_round: records.RoundRecord,
+    rules: round_rules.RoundRules,
+    reported: int,
+) -> bool:
+    recipients = _count_recipients(batch, training_round)
+    tally = round_rules.Tally(recipients, reported, tolerant=batch.checked and batch.tolerant)
+    return round_rules.check(tally, batch.rules, rules) is None
 
 
 def delay_seconds(retries: int) -> float:

@@ -196,6 +196,7 @@ class MessageFact(enum.StrEnum):
     REPLY_ACCEPTED = "reply accepted"
     REPLY_REFUSED = "reply refused"
     REPLY_ERROR = "reply is an error"
+    TRIED_AGAIN = "the round needs another attempt"
     STOOD_IN = "an earlier late reply counts"
     NODE_GONE = "node gone"
     EXPIRED = "time to live over"
@@ -225,7 +226,7 @@ MESSAGE: Mapping[Message, Mapping[MessageFact, Message]] = {
     Message.SENT: {MessageFact.LINK_LOST: Message.HELD, MessageFact.LINK_BACK: Message.SENT, **_ENDS},
     Message.ACCEPTED: dict.fromkeys(_REPLIES, Message.ACCEPTED),
     Message.REFUSED: dict.fromkeys(_REPLIES, Message.REFUSED),
-    Message.ERRORED: dict.fromkeys(_REPLIES, Message.ERRORED),
+    Message.ERRORED: {**dict.fromkeys(_REPLIES, Message.ERRORED), MessageFact.TRIED_AGAIN: Message.HELD},
     Message.UNAVAILABLE: dict.fromkeys(_REPLIES, Message.UNAVAILABLE),
     Message.EXPIRED: dict.fromkeys(_REPLIES, Message.EXPIRED),
     Message.MISSING: dict.fromkeys(_REPLIES, Message.LATE),

@@ -70,6 +70,8 @@ def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
 
 def with_advice(snap: snapshot.Snapshot, failure: snapshot.Problem) -> snapshot.Problem:
     """Return a failure whose sentence names the retry before any step that deletes the training."""
+    if failures.ROUND_IS_FINAL in failure.message:
+        return failure
     if not is_possible(snap) or failure.reason == Reason.JOURNAL_GONE:
         return failure
     training, is_of_app = snap.training, failure.reason in _OF_THE_APP

@@ -68,6 +68,8 @@ class HubSide:
 
     async def run(self) -> NoReturn:
         """Connect again after each end, because a training can resume. Raises: OSError of the disk."""
+        # A retry may send this message again. The hub gives it a new id if the hello names it.
+        self._last_settled = self._spool.last_closed
         for entry in self._spool.entries.values():
             self._inbox.held = message_files.read(self._spool.message_path(entry)).arrays or self._inbox.held
         while True:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import pathlib
 from collections.abc import Iterator, Mapping
 
 import numpy as np
@@ -41,6 +42,7 @@ class Request:
     has_all_metrics: the owner's rule has no release, so metrics of any name leave if `metric_names` has one.
     masked_round, masked_plan: of a message whose reply is masked.
     shared_noise: other members add a part of the noise, so the reply must leave in that round's sum only.
+    kept_replies: how the files begin that keep the app's replies for another attempt at a masked round.
     """
 
     message: codec.OutgoingMessage
@@ -53,6 +55,11 @@ class Request:
     masked_round: rules.Round | None = None
     masked_plan: mask_messages.Plan | None = None
     shared_noise: rules.SharedNoise | None = None
+    kept_replies: pathlib.Path | None = None
+
+    def locate_kept_reply(self, data_revision: int, copy: int) -> pathlib.Path | None:
+        """Return the file for a copy's reply. Changed data have another, so that the app is asked again."""
+        return self.kept_replies and self.kept_replies.with_suffix(f".{data_revision}-{copy}")
 
     def select_released(self, metrics: Mapping[str, float]) -> dict[str, float]:
         names = self.metric_names

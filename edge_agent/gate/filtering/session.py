@@ -219,7 +219,7 @@ class Filtering:
         message = message_files.read(self._spool.message_path(entry))
         try:
             if strict_paths.exists(self._spool.reply_path(entry)):
-                if entry.terms not in (self._terms, self._earlier_terms):
+                if not self._has_same_terms(entry):
                     raise replies.Refused(
                         "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
                     )
@@ -231,6 +231,18 @@ class Filtering:
         except Exception as error:
             self._store_stopped(entry, message, error, findings.Findings())
         return message
+
+    def _has_same_terms(self, entry: spools.Entry) -> bool:
+        """Whether a stored reply may still leave. An owner who removes rows also corrects their number."""
+        if entry.terms in (self._terms, self._earlier_terms):
+            return True
+        if (self._route.examples or 0) < (self._release.minimum_examples or 1):
+            return False
+        privacy = self._route.privacy
+        if privacy is not None and privacy.has_trainer:
+            privacy = privacy.model_copy(update={"trainer_persons": entry.examples})
+        uncorrected = self._route.model_copy(update={"examples": entry.examples, "privacy": privacy})
+        return entry.terms == _digest(uncorrected, _UNRELATED_TO_CONTENT)
 
     def _count_in_approval(self, count: int) -> int:
         if self._route.approval is None:
@@ -341,10 +353,14 @@ class Filtering:
         self, entry: spools.Entry, request: reading.Request, deadline: float, copy: int
     ) -> tuple[replies.Reply | None, findings.Findings]:
         stop: Exception
+        kept = request.locate_kept_reply(entry.data_revision, copy)
         try:
-            async with paused_deadlines.timeout_at(deadline):
-                path = await self._copies[copy].ask(entry, request.message)
-            return await waiting.run_in_thread(self._filter_reply, request, path)
+            if kept is not None and strict_paths.exists(kept):
+                path = kept
+            else:
+                async with paused_deadlines.timeout_at(deadline):
+                    path = await self._copies[copy].ask(entry, request.message)
+            return await waiting.run_in_thread(self._filter_reply, request, path, kept)
         except TimeoutError:
             text = f"no reply within release.replyDeadlineSeconds ({self._release.reply_deadline_seconds})"
             stop = replies.Stopped(text, replies.Cause.DEADLINE_EXCEEDED)
@@ -362,20 +378,27 @@ class Filtering:
         return None, of_copy
 
     def _filter_reply(
-        self, request: reading.Request, path: pathlib.Path
+        self, request: reading.Request, path: pathlib.Path, kept: pathlib.Path | None
     ) -> tuple[replies.Reply, findings.Findings]:
         message = message_files.read(path)
         unfiltered = reading.read_reply(request, message)
         filtered = chain.apply(self._filters, unfiltered)
         examples = None if self._is_private else request.examples
         of_values = findings.examine_reply(message.header, unfiltered, filtered, examples)
+        if kept is not None:
+            path.replace(kept)
         return filtered, of_values.merge(findings.examine_record_names(request, message.header))
 
     def _store(self, entry: spools.Entry, draft: drafts.Draft, for_audit: findings.Findings) -> None:
         path = self._spool.reply_path(entry)
         path.unlink(missing_ok=True)  # a reply under earlier terms must never appear to have these
         self._spool.mark(
-            entry.message_id, terms=self._terms, findings=for_audit, is_audited=False, is_cleared=False
+            entry.message_id,
+            terms=self._terms,
+            examples=self._route.examples,
+            findings=for_audit,
+            is_audited=False,
+            is_cleared=False,
         )
         draft.header.data_revision = entry.data_revision
         message_files.write(path, draft)
@@ -409,7 +432,7 @@ class Filtering:
         began_at: float,
     ) -> None:
         event = await waiting.run_in_thread(
-            self._make_reply_event, message, reply, self._spool.entries.get(entry.message_id, entry).findings
+            self._make_reply_event, message, reply, self._spool.entries.get(entry.message_id, entry)
         )
 
         def audit(*, is_cleared: bool) -> None:
@@ -436,8 +459,9 @@ class Filtering:
         self._outlet.holds.clear(_NO_DISK.reason)
 
     def _make_reply_event(
-        self, message: codec.OutgoingMessage, reply: codec.OutgoingMessage, for_audit: findings.Findings
+        self, message: codec.OutgoingMessage, reply: codec.OutgoingMessage, entry: spools.Entry
     ) -> events.Event:
+        for_audit = entry.findings
         digest = hashlib.sha256()
         for chunk in reply.chunks():
             digest.update(chunk)
@@ -446,7 +470,7 @@ class Filtering:
             self._make_event(message.header, events.Kind.STOPPED if is_stopped else events.Kind.SENT),
             size_bytes=reply.total_bytes(),
             sha256=digest.hexdigest(),
-            examples=None if is_stopped else self._route.examples,
+            examples=None if is_stopped else entry.examples or self._route.examples,
             filters=tuple(reply.header.filters),
             reason=for_audit.reason,
             message=for_audit.message or reply.header.error.reason,

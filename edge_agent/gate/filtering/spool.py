@@ -40,6 +40,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     count_in_approval: its place among those of all trainings under the same approval; 0 without one.
     data_revision: of the route when it arrived. No client with earlier data can have answered it.
     terms: the digest of the rule under which its reply was built.
+    examples: those that the owner had declared then.
     findings: for the audit line of that reply.
     is_audited: its reply has its audit line.
     is_cleared: its reply is audited and counted, and may leave.
@@ -52,6 +53,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     is_last_round: bool = False
     data_revision: int = 0
     terms: str = ""
+    examples: int | None = None
     findings: finding_types.Findings = finding_types.Findings()
     is_audited: bool = False
     is_cleared: bool = False
@@ -65,6 +67,7 @@ class _Tally(pydantic.BaseModel, frozen=True):
     integer_arrays: frozenset[str] = frozenset()
     entries: dict[str, Entry] = {}
     remembered: tuple[str, ...] = ()
+    last_closed: str = ""
 
 
 class Spool:
@@ -111,6 +114,11 @@ class Spool:
     @property
     def has_seen_a_message(self) -> bool:
         return self._tally.messages > 0
+
+    @property
+    def last_closed(self) -> str:
+        """The last message that the hub has confirmed or withdrawn. It is not admitted again."""
+        return self._tally.last_closed
 
     def begin(self) -> None:
         with self._lock:
@@ -235,7 +243,7 @@ class Spool:
         with self._lock:
             entries = dict(self.entries)
             if (entry := entries.pop(message_id, None)) is not None:
-                self._save(entries=entries)
+                self._save(entries=entries, last_closed=message_id)
                 self.tidy(entry)
 
     def _save(self, **changes: object) -> None:

@@ -1,4 +1,8 @@
-"""Adds masks to the steps of a filtering session. No array of the app leaves such a session unmasked."""
+"""Adds masks to the steps of a filtering session. No array of the app leaves such a session unmasked.
+
+A retry may repeat a round with new secrets. An app with state must not train twice then. So the gate keeps
+the app's reply until it reveals its shares, and masks that reply again.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +11,7 @@ import dataclasses
 import pathlib
 import secrets
 import threading
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import drafts, reading, steps
@@ -17,8 +21,10 @@ from federation import gate_key
 from federation.api import gate_terms, release
 from federation.masks import keys, member, messages
 from federation.system import durable
-from federation.wire import codec
+from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
+
+_KEPT_REPLY = "kept-reply-"
 
 _NOT_SUMMABLE = (
     "the reply has arrays that the hub has not sent, and masks can add those up only if one message goes to "
@@ -93,6 +99,7 @@ class Masking:
                     answer = gate.confirm(step)
                 case messages.Unmask():
                     answer = gate.reveal(step)
+                    self._remove_kept_replies()
         header = drafts.make_reply_header(message)
         messages.attach(header, answer)
         if isinstance(answer, messages.Identity):
@@ -120,12 +127,37 @@ class Masking:
         del for_app.records[:]
         of_masks = (messages.RECORD, messages.PLAN_RECORD)
         for_app.records.extend(record for record in header.records if record.name not in of_masks)
+        kept_replies = self._locate_kept_replies(gate, header)
+        self._remove_kept_replies(but=kept_replies.name)
         return dataclasses.replace(
             request,
+            # The owner may have corrected the number since the offer, whose weight the sum has.
+            examples=accepted.offers[gate.index].weight if request.examples else 0,
+            kept_replies=kept_replies,
             message=codec.OutgoingMessage(for_app, request.message.arrays),
             masked_round=accepted,
             shared_noise=shared,
         )
+
+    def _locate_kept_replies(self, gate: member.Member, header: pb.MessageHeader) -> pathlib.Path:
+        """Return a name that only the attempts at one round share."""
+        privacy = "" if self._route.privacy is None else self._route.privacy.model_dump_json()
+        history, question = outbox.history_of(header.message_id), messages.question_of(header)
+        digest = keys.derive("kept reply", gate.terms, privacy, history, gate.round_number, question)
+        return self._path.with_name(_KEPT_REPLY + digest.hex())
+
+    def _remove_kept_replies(self, but: str = "") -> None:
+        for path in self._path.parent.glob(f"{_KEPT_REPLY}*"):
+            if path.stem != but:
+                path.unlink(missing_ok=True)
+
+    def _drop_reply_on_error(self, content: Iterable[codec.Buffer]) -> Iterator[codec.Buffer]:
+        """Yield a masked array. If masks cannot add its values, the next attempt must ask the app again."""
+        try:
+            yield from content
+        except (OverflowError, replies.Refused):
+            self._remove_kept_replies()
+            raise
 
     def _add_plan(self, request: reading.Request, plan: messages.Plan | None) -> reading.Request:
         """Return the request with the hub's plan, if the owner's rule allows that. Raises: Refused."""
@@ -164,7 +196,7 @@ class Masking:
                 gate.use_masks(accepted, update_digest + request.message.header.message_id.encode())
 
         with self._open_member(replies.Stopped) as gate:
-            return updates.mask_draft(
+            masked = updates.mask_draft(
                 plain,
                 reply,
                 plan,
@@ -174,6 +206,9 @@ class Masking:
                 signature=gate.receipt(accepted),
                 on_complete=use_masks,
             )
+        return drafts.Draft(
+            masked.header, [self._drop_reply_on_error(content) for content in masked.contents]
+        )
 
 
 def _describe_capability(route: routes.Route) -> messages.Capability:

@@ -6,8 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.aggregator.journal import database, entries, schema
+from coordinator.aggregator.journal import database, entries, masked_attempts, schema
 from coordinator.aggregator.rounds import events
+from federation.api import release
 
 FACTS = {"training": "lab/ward", "uid": "uid-1", "app": "app"}
 ZURICH, BASEL, KIEL = 7, 8, 9
@@ -27,8 +28,8 @@ def accepted(number: int, node: int) -> entries.Received:
     return entries.Received(message_id=f"p-{number}-{node}", node=node, verdict=entries.AcceptedReply())
 
 
-def failed(number: int, node: int) -> entries.Received:
-    verdict = entries.FailedReply(code=2, reason="OSError")
+def failed(number: int, node: int, reason: str = "OSError") -> entries.Received:
+    verdict = entries.FailedReply(code=2, reason=reason)
     return entries.Received(message_id=f"p-{number}-{node}", node=node, verdict=verdict)
 
 
@@ -37,13 +38,15 @@ def closed(batch: entries.Pushed) -> entries.Closed:
 
 
 def retried(
-    directory: Path, recorded: list[entries.Any], *, retry: int = 1, unsent: str = ""
+    directory: Path, recorded: list[entries.Any], *, retry: int = 1, unsent: str = "", attempt: str = ""
 ) -> list[entries.Any]:
     """Append entries, retry, and return what this process and the next one replay."""
     journal = database.Journal(directory, FACTS)
     journal.fact(schema.PREFIX, lambda: "p")
     if unsent:
         journal.replace_fact(schema.UNSENT, unsent)
+    if attempt:
+        journal.replace_fact(schema.ATTEMPT, attempt)
     for entry in recorded:
         journal.append(entry)
     journal.commit()
@@ -143,3 +146,63 @@ def test_replies_stay_that_the_app_fetches_by_itself(tmp_path: Path) -> None:
 
 def test_an_app_that_has_failed_while_it_waited_for_clusters_asks_again(tmp_path: Path) -> None:
     assert retried(tmp_path, [ASKS, POLLS]) == []
+
+
+STEPS = [pushed(number, ZURICH, BASEL) for number in (1, 2, 3, 4)]
+REFUSED = entries.Received(
+    message_id="p-2-8", node=BASEL, verdict=entries.RefusedReply(reason="TooLarge", message="")
+)
+
+
+def masked_until(count: int) -> tuple[list[entries.Any], str]:
+    """Return the entries and the fact of an attempt whose last step only Zurich has answered."""
+    recorded: list[entries.Any] = [ASKS]
+    for number, batch in enumerate(STEPS[:count], 1):
+        recorded += [batch, accepted(number, ZURICH), accepted(number, BASEL), closed(batch)]
+    attempt = masked_attempts.Attempt(
+        batch_ids=[batch.batch_id for batch in STEPS[:count]], step=list(masked_attempts.Step)[count - 1]
+    )
+    return recorded[:-2], attempt.model_dump_json()
+
+
+@pytest.mark.parametrize(
+    ("count", "end"),
+    [(1, closed(STEPS[0])), (2, closed(STEPS[1])), (2, failed(2, BASEL, "another rule")), (2, REFUSED)],
+)
+def test_a_masked_round_begins_again_if_a_gate_cannot_continue_it(
+    tmp_path: Path, count: int, end: entries.Any
+) -> None:
+    recorded, attempt = masked_until(count)
+    earlier = [pushed(0, BASEL), failed(0, BASEL), closed(pushed(0, BASEL))]
+    assert retried(tmp_path, [*earlier, *recorded, end], attempt=attempt) == earlier
+
+
+def test_a_masked_round_without_enough_clusters_invites_again(tmp_path: Path) -> None:
+    recorded, attempt = masked_until(2)
+    assert retried(tmp_path, recorded[:-1], attempt=attempt, unsent=STEPS[1].batch_id) == []
+
+
+def test_a_failed_app_is_first_asked_again_with_the_same_secrets(tmp_path: Path) -> None:
+    recorded, attempt = masked_until(2)
+    error = failed(2, BASEL, release.WITHHELD)
+    *_, reopened, kept = retried(tmp_path, [*recorded, error], attempt=attempt)
+    assert kept == accepted(2, ZURICH)
+    again = error.model_copy(update={"message_id": reopened.messages[1].message_id})
+    assert retried(tmp_path, [again], retry=2) == []
+
+
+def test_missing_signatures_are_first_asked_for_again(tmp_path: Path) -> None:
+    recorded, attempt = masked_until(3)
+    assert retried(tmp_path, [*recorded, closed(STEPS[2])], attempt=attempt) == recorded[:-2]
+    assert retried(tmp_path, recorded[-2:], retry=2) == []
+
+
+@pytest.mark.promise("A retry never gives the hub two sums of one round")
+def test_a_round_keeps_its_secrets_once_shares_were_asked_for(tmp_path: Path) -> None:
+    recorded, attempt = masked_until(4)
+    _, outdated = masked_until(1)
+    for retry, fact in enumerate((attempt, attempt, outdated), 1):
+        added = [*(recorded if retry == 1 else ()), closed(STEPS[3])]
+        *earlier, shares, kept = retried(tmp_path, added, retry=retry, attempt=fact)
+        assert (earlier, kept) == (recorded[:-2], accepted(4, ZURICH))
+        assert shares.messages[1] != STEPS[3].messages[1], "the gate ignores a withdrawn id"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import random
 
 import pytest
 
@@ -71,7 +72,69 @@ def test_the_strategy_gets_the_errors_that_the_round_can_bear() -> None:
     machine = in_round_2(3)
     settled = instructions.SettleMessage("m1", instructions.Error(2, "OSError"))
     assert settled in machine.handle(reply("m1", 1, RAISED))
-    assert instructions.RenewMessage("m2", 2) in machine.handle(reply("m2", 2, RAISED))
+    assert only(machine.handle(reply("m2", 2), reply("m3", 3)), instructions.CloseBatch)
+
+
+@pytest.mark.parametrize("is_older_api", [False, True])
+@pytest.mark.parametrize(
+    ("errors", "counted"),
+    [
+        ((1, 1, 0, 0), {3, 4}),
+        ((1, 9, 9, 0), {1, 4}),
+        ((1, 1, 1, 1), {1, 2, 3, 4}),
+        ((1, 2, 2, 0), {1, 4}),
+        ((1, 2, 2, 9), {1, 2, 3}),
+        ((1, 9, 9, 9), None),
+    ],
+)
+def test_the_order_of_errors_decides_nothing(
+    errors: tuple[int, ...], counted: set[int] | None, is_older_api: bool
+) -> None:
+    """errors: how often each node fails. The quorum is 2."""
+    nodes = range(1, 5)
+    older = {"checked": False, "sender": events.Sender.OLDER_API, "round": 2}
+    for seed in range(30):
+        machine, order, left = machine_of(4, RETRYING), random.Random(seed), dict(enumerate(errors, 1))
+        machine.handle(push("b1", *((f"first{node}", node) for node in nodes)))
+        machine.handle(*(reply(f"first{node}", node) for node in nodes))
+        if is_older_api:
+            output = machine.handle(*(push(f"of{node}", (f"m{node}", node), **older) for node in nodes))
+        else:
+            output = machine.handle(push("b2", *((f"m{node}", node) for node in nodes)))
+        asked, now = list(nodes), 2
+        while asked:
+            node, now = asked.pop(order.randrange(len(asked))), now + 5
+            verdict = RAISED if left[node] else events.Accepted(1)
+            left[node] -= 1
+            step = machine.handle(reply(f"m{node}", node, verdict, now=now), events.TimePassed(now + 5))
+            asked += [sent.node for sent in only(step, instructions.SendMessage)]
+            output += step
+
+        results = {
+            settled.message_id: settled.outcome for settled in only(output, instructions.SettleMessage)
+        }
+        replied = {node for node in nodes if isinstance(results.get(f"m{node}"), instructions.Reply)}
+        if counted is None and not is_older_api:
+            assert only(output, instructions.FailTraining)
+        else:
+            assert replied == (counted or {1})
+            assert len(only(output, instructions.CloseBatch)) == (4 if is_older_api else 1)
+
+
+def test_an_error_is_tried_again_when_another_cluster_is_lost() -> None:
+    machine = in_round_2(3)
+    machine.handle(reply("m1", 1, RAISED), reply("m3", 3), events.LinkLost(2, 3))
+    assert instructions.RenewMessage("m1", 1) in machine.handle(events.TimePassed(60))
+    assert only(machine.handle(reply("m1", 1, now=62)), instructions.CloseBatch)
+
+
+def test_an_older_app_with_one_thread_gets_its_error() -> None:
+    machine = machine_of(3, RETRYING)
+    machine.handle(push("b1", *((f"first{node}", node) for node in (1, 2, 3))))
+    machine.handle(*(reply(f"first{node}", node) for node in (1, 2, 3)))
+    machine.handle(push("b2", ("m1", 1), checked=False, sender=events.Sender.OLDER_API, round=2))
+    assert not only(machine.handle(reply("m1", 1, RAISED, now=5)), instructions.CloseBatch)
+    assert only(machine.handle(events.TimePassed(6)), instructions.CloseBatch)
 
 
 @pytest.mark.parametrize(

@@ -29,10 +29,11 @@ def test_every_state_and_fact_has_its_place(table, states, facts):
 
 
 def test_final_messages_stay_final():
-    """A message with an outcome never opens again."""
+    """A message with an outcome opens again only if its error gets another attempt."""
     for state, row in transitions.MESSAGE.items():
         if state not in transitions.OPEN_MESSAGE:
-            assert not set(row.values()) & transitions.OPEN_MESSAGE
+            opening = {(state, fact) for fact, after in row.items() if after in transitions.OPEN_MESSAGE}
+            assert opening <= {(transitions.Message.ERRORED, transitions.MessageFact.TRIED_AGAIN)}
 
 
 def test_fact_without_a_line_says_who_where_and_what():
