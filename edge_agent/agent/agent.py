@@ -29,7 +29,7 @@ from edge_agent.agent.platforms import backends
 from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.client import config as client_config
 from edge_agent.gate import routes
-from edge_agent.policy import decision, reviews, rules
+from edge_agent.policy import combining, decision, reviews, rules
 from federation.api import approvals, reasons
 from federation.audit import writer
 from federation.runtime import interface
@@ -386,7 +386,7 @@ class Agent:
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
         now = self._settings.now()
-        eventual = functools.partial(decision.decide_after_waiting, request, self._declared.policies, now)
+        eventual = functools.partial(combining.decide_after_waiting, request, self._declared.policies, now)
         decided = self._backend.restrict(assignment, self._declared.decide(request, now), eventual)
         decided = self._admission.restrict(
             assignment, request, decided, offer.protection, self._lifecycle.assignments()

@@ -39,6 +39,7 @@ from edge_agent.policy import decision as policy
 from federation.api import reasons
 from federation.system import backoff
 from federation.wire import assignments
+from federation.wire.assignment_fields import OnChange
 
 Assignment = assignments.Checked
 
@@ -470,7 +471,8 @@ class AssignmentStateMachine:
             entry.is_assigned, entry.successor = uid in assigned, None
         for uid, assignment in assigned.items():
             entry = self._entries.setdefault(uid, _Entry(assignment))
-            if assignment.identity != entry.assignment.identity:
+            effect = assignments.classify_change(entry.assignment, assignment)
+            if effect is OnChange.NEW_ASSIGNMENT:
                 entry.is_assigned, entry.successor = False, assignment
                 continue
             before, entry.assignment = entry.assignment, assignment
@@ -478,11 +480,11 @@ class AssignmentStateMachine:
                 entry.history.ended_by_itself = False
             # An agent that was away from a training's failure until its retry sees only a new generation.
             is_retried = entry.state is State.FAILED and before.generation != assignment.generation
-            if _task(before) == _task(assignment) and not is_retried:
+            if effect is OnChange.KEEP_CLIENT and not is_retried:
                 continue
             entry.decision = None  # the decision was about the earlier assignment
-            if entry.state is State.RUNNING and _work(before) == _work(assignment):
-                continue  # the client keeps running unless policy refuses the new number of rounds
+            if entry.state is State.RUNNING and effect is OnChange.DECIDE_AGAIN:
+                continue  # the client keeps running unless the policy refuses the new values
             entry.history.restarts = 0
             self._move(entry, Trigger.CHANGED)
 
@@ -762,25 +764,6 @@ def _trigger_of(decision: policy.Decision | None) -> Trigger | None:
     if isinstance(decision, policy.Allowed):
         return Trigger.ALLOWED
     return Trigger.REFUSED if isinstance(decision, policy.Refused) else Trigger.DEFERRED
-
-
-def _task(assignment: assignments.Checked) -> assignments.Checked:
-    """Return the assignment without its address, generation, suspension and signatures: a change of these
-    needs no new client.
-    """
-    return dataclasses.replace(
-        assignment,
-        aggregator_address="",
-        aggregator_server_name="",
-        on_hold=False,
-        generation=0,
-        signatures=(),
-    )
-
-
-def _work(assignment: Assignment) -> Assignment:
-    """Return the task without what applies from a client's next start, and without the number of rounds."""
-    return dataclasses.replace(_task(assignment), rounds=0, limits={}, requests={}, maximum_restarts=0)
 
 
 def _outdated(client: _Running, entry: _Entry) -> Trigger | None:

@@ -1,5 +1,11 @@
 """Decides whether a training may run on this edge now, by the owner's EdgePolicy resources. Pure.
 
-`rules` parses the policies and their time windows, and `decision` applies them. `privacy` has the mathematics
-of budgets and noise. Start reading in `decision`.
+- `decision`: the request, and the answers `Allowed`, `Refused` and `Waiting`.
+- `rules`: parses the policies and their time windows.
+- `combining`: the algorithm that makes one decision from all rules. Start reading here.
+- `selection`, `checks`, `findings`: whether one rule is about a training, and whether it allows it.
+- `verdicts`: the owner's approvals and rejections. `behaviour` lists what an approval covers.
+- `grants`: the limits and protections of an allowed training.
+- `private_data`, `privacy`: private datasets, and the mathematics of budgets and noise.
+- `reviews`, `answers`, `summaries`: sentences for the owner and for the hub.
 """

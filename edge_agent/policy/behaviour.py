@@ -7,7 +7,8 @@ declared file by hash. `federation.apps.hidden_code` refuses other code in an ap
 limits the packages that nobody vouches for. A rule with digests or signers also refuses each other part that
 names code, unless the rule names that too. It leaves the settings to the hub, unless it has `runConfig`.
 
-Each other field that the hub sends is in `HARMLESS`. A test fails for a field that is in neither.
+Each field of an assignment declares its term, or why it needs none (`federation.wire.assignments`). Each
+field of a served model is in `PARTS` or in `HARMLESS`.
 """
 
 from __future__ import annotations
@@ -47,24 +48,13 @@ PARTS = (
     Part("privacy", "Privacy", "it asks for no masks or noise; your rules hold anyway", is_verbatim=True),
 )
 
-_PLACE = "The gate connects only to the host with which the edge joined."
-_RESOURCES = "The rule's limits bound it. Of a trainer's limits, only the devices count."
+_RESOURCES = "The rule's limits bound it."
 _SCALE = "It changes how many pods answer, and not their code."
 
 HARMLESS: Mapping[str, str] = {
-    "uid": "It names files and objects. The budget belongs to the data set, whatever the training's uid.",
-    "aggregator_address": _PLACE,
-    "aggregator_server_name": _PLACE,
     "limits": _RESOURCES,
     "requests": _RESOURCES,
-    "maximum_restarts": "It only repeats the same client. A private data set's copies ignore it.",
-    "on_hold": "It stops the client. A turn that it interrupts begins again.",
-    "failed": "It only limits how long the saved state of a client on hold is kept.",
-    "generation": "It only tells a resumed training from a suspended one.",
-    "signatures": "The edge verifies them against the digest and the owner's keys.",
-    "confidential": "It only makes the gate verify more.",
-    "packages": "The edge compares it with the lock, which the digest covers.",
-    "name": "A model service's own name selects no code. That of a training is a term.",
+    "name": "A model service's own name selects no code.",
     "version": "It selects weights, which are input like the ServerApp's messages.",
     "rollout": "It selects which stored version answers.",
     "needs_comparison": "It only keeps a version from answering.",
@@ -72,7 +62,7 @@ HARMLESS: Mapping[str, str] = {
     "maximum_replicas": _SCALE,
     "cpu_utilization": _SCALE,
 }
-"""Why a field of an assignment or a served model needs no approval."""
+"""Why a field of a served model needs no approval."""
 
 
 def list_shown_parts(terms: approvals.Terms) -> list[tuple[Part, str]]:

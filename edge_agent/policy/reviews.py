@@ -6,7 +6,7 @@ import dataclasses
 import datetime as dt
 from collections.abc import Iterable, Mapping, Sequence
 
-from edge_agent.policy import answers, decision, private_data, rules
+from edge_agent.policy import answers, combining, decision, private_data, rules, verdicts
 from edge_agent.policy.privacy import budget
 from federation.api import approvals, dataset, gate_terms, release_words, sentences
 from federation.api import policy as api
@@ -42,14 +42,14 @@ def decide_with_keys(
 
     Owners want to read a review before they exchange keys. The result only describes; nothing runs by it.
     """
-    eventual = decision.decide_after_waiting(request, policies, now)
+    eventual = combining.decide_after_waiting(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         return eventual, False
     owners_rules = [rule for policy in policies for rule in rules.read(policy)]
     needed = max((max(rule.known_members, rule.attested_members) for rule in owners_rules), default=0)
     placeholders = {str(number): f"sha256:{number:064x}" for number in range(needed)}
     config_maps = {**request.config_maps, gate_terms.KNOWN_MEMBERS: placeholders}
-    assumed = decision.decide_after_waiting(
+    assumed = combining.decide_after_waiting(
         dataclasses.replace(request, config_maps=config_maps), policies, now
     )
     return (assumed, True) if isinstance(assumed, decision.Allowed) else (eventual, False)
@@ -83,12 +83,12 @@ def build_approval_request(
         answer, leaves = [], ["Nothing for now, even with an approval."]
         warnings.append(f"An approval alone does not start it: {eventual.message}.")
     all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
-    if (rejection := decision.find_rejection_of_code(request, all_rules)) is not None:
+    if (rejection := verdicts.find_rejection_of_code(request, all_rules)) is not None:
         warnings.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)
-    automatic = decision.without_approval(request, policies, now)
+    automatic = combining.decide_without_approval(request, policies, now)
     terms, run_config = request.terms, request.sorted_run_config
     has_room = len(run_config) <= approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS
     return approvals.ApprovalRequest(

@@ -1,6 +1,6 @@
 """Parses the rules of an EdgePolicy into patterns, numbers and time windows.
 
-A rule that cannot be enforced stays in the list with the reason, so that `decision` can deny the training.
+A rule that cannot be enforced stays in the list with the reason, so that `combining` can deny the training.
 """
 
 from __future__ import annotations
@@ -144,7 +144,7 @@ class Rule:
     ceilings: Kubernetes quantities by resource name.
     approved: trainings (NAMESPACE/NAME) that the owner has approved with any app.
     verdicts: the approvals and rejections in the rule's policy.
-    has_rejected_code: `decision` sets it for a request whose code the owner has rejected.
+    has_rejected_code: `verdicts` sets it for a request whose code the owner has rejected.
     """
 
     policy: str

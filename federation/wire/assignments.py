@@ -1,6 +1,7 @@
 """The hub's assignments as Python values. There is one Assignment for each training and data set.
 
 An edge does not trust its hub. So the agent works only with the type `Checked`, and only `check` returns one.
+Each field declares its check. This module cannot be imported if one does not.
 """
 
 from __future__ import annotations
@@ -8,33 +9,30 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
-from collections.abc import Iterator, Mapping, MutableSequence, Sequence
+from collections.abc import Iterator, Mapping, MutableSequence
 from typing import Annotated, Any, NewType
 
 import pydantic
 
 from federation.api import app_packages, meta, service
 from federation.api import training as training_api
-from federation.wire import addresses, hanse_pb2
+from federation.wire import assignment_fields as fields
+from federation.wire import hanse_pb2
+from federation.wire.assignment_fields import Declaration, Harmless, OnChange, Term
 
 MAXIMUM_STATEMENT_CHARACTERS = training_api.MAXIMUM_PURPOSE_CHARACTERS
 """Of the purpose, and of the creator's name."""
 
-_LABEL = (63, meta.LABEL_PATTERN, "no DNS label")
-_FORMS = {
-    "uid": (128, r"[A-Za-z0-9][-A-Za-z0-9_.:/]*", "no uid"),
-    "namespace": _LABEL,
-    "name": _LABEL,
-    "dataset": _LABEL,
-    "app_digest": (71, meta.DIGEST_PATTERN, "not sha256: and 64 hexadecimal digits"),
-    "client_app": (512, meta.MODULE_PATTERN, "not module:attribute"),
-    "aggregator_server_name": (253, meta.SUBDOMAIN_PATTERN, "no DNS name"),
-    "image": (1024, r"[^\x00-\x1f]+", "no name of an image"),
-    "strategy": (128, r"[A-Za-z_][A-Za-z0-9_.:]*", "no name of a strategy"),
-}
-"""For each text that becomes a path, a name or an argument: its most characters, its pattern, and what it is
-otherwise. The hub's own API allows no more.
-"""
+_UID = fields.Text(128, r"[A-Za-z0-9][-A-Za-z0-9_.:/]*", "no uid", is_required=True)
+_LABEL = fields.Text(63, meta.LABEL_PATTERN, "no DNS label", is_required=True)
+_DIGEST = fields.Text(71, meta.DIGEST_PATTERN, "not sha256: and 64 hexadecimal digits")
+_REFERENCE = fields.Text(512, meta.MODULE_PATTERN, "not module:attribute")
+_DNS_NAME = fields.Text(253, meta.SUBDOMAIN_PATTERN, "no DNS name")
+_IMAGE = fields.Text(1024, r"[^\x00-\x1f]+", "no name of an image")
+_STRATEGY = fields.Text(128, r"[A-Za-z_][A-Za-z0-9_.:]*", "no name of a strategy")
+
+_SAME_HOST = Harmless("The gate connects only to the host with which the edge joined.")
+_WITHIN_LIMITS = Harmless("The rule's limits bound it. Of a trainer's limits, only the devices count.")
 
 
 class InvalidAssignment(Exception):
@@ -52,6 +50,21 @@ class EvaluatedModel:
     service: str
     training: str
     version: str
+
+
+def _check_statement(name: str, text: str) -> str | None:
+    if len(text) > MAXIMUM_STATEMENT_CHARACTERS:
+        return "its purpose or the name of its creator is too long"
+    return None
+
+
+def _check_model(name: str, model: EvaluatedModel | None) -> str | None:
+    if model is None:
+        return None
+    is_named = meta.is_dns_label(model.service) and meta.is_dns_label(model.training)
+    if is_named and re.fullmatch(service.VERSION_PATTERN, model.version):
+        return None
+    return "the model that it evaluates has an invalid name"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -84,31 +97,115 @@ class Assignment:
         the saved state is kept.
     """
 
-    uid: str
-    namespace: str
-    name: str
-    dataset: str
-    app_digest: str
-    client_app: str | None = None
-    aggregator_address: str = ""
-    aggregator_server_name: str = ""
-    run_config: str = "{}"
-    privacy: str = "{}"
-    image: str = ""
-    strategy: str = ""
-    rounds: int = 0
-    limits: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    requests: Mapping[str, str] = dataclasses.field(default_factory=dict)
-    maximum_restarts: int = training_api.DEFAULT_MAXIMUM_RESTARTS
-    on_hold: Annotated[bool, pydantic.Field(alias="resting")] = False  # its name in annotations
-    generation: int = 0
-    evaluates: EvaluatedModel | None = None
-    signatures: tuple[str, ...] = ()
-    confidential: bool = False
-    packages: app_packages.Summary | None = None
-    purpose: str = ""
-    creator: str = ""
-    failed: bool = False
+    uid: Annotated[
+        str,
+        Declaration(
+            _UID,
+            OnChange.NEW_ASSIGNMENT,
+            Harmless(
+                "It names files and objects. The budget belongs to the data set, whatever the training's uid."
+            ),
+        ),
+    ]
+    namespace: Annotated[str, Declaration(_LABEL, OnChange.NEW_ASSIGNMENT, Term("training"))]
+    name: Annotated[str, Declaration(_LABEL, OnChange.NEW_ASSIGNMENT, Term("training"))]
+    dataset: Annotated[str, Declaration(_LABEL, OnChange.NEW_ASSIGNMENT, Term("dataset"))]
+    app_digest: Annotated[str, Declaration(_DIGEST, OnChange.REPLACE_CLIENT, Term("app_digest"))]
+    client_app: Annotated[
+        str | None, Declaration(_REFERENCE, OnChange.REPLACE_CLIENT, Term("client_app"))
+    ] = None
+    aggregator_address: Annotated[
+        str, Declaration(fields.check_address, OnChange.KEEP_CLIENT, _SAME_HOST)
+    ] = ""
+    aggregator_server_name: Annotated[str, Declaration(_DNS_NAME, OnChange.KEEP_CLIENT, _SAME_HOST)] = ""
+    run_config: Annotated[
+        str,
+        Declaration(
+            fields.check_json_object, OnChange.REPLACE_CLIENT, Term("run_config"), wire_name="run_config_json"
+        ),
+    ] = "{}"
+    privacy: Annotated[
+        str,
+        Declaration(
+            fields.check_json_object, OnChange.REPLACE_CLIENT, Term("privacy"), wire_name="privacy_json"
+        ),
+    ] = "{}"
+    image: Annotated[str, Declaration(_IMAGE, OnChange.REPLACE_CLIENT, Term("image"))] = ""
+    strategy: Annotated[str, Declaration(_STRATEGY, OnChange.REPLACE_CLIENT, Term("strategy"))] = ""
+    rounds: Annotated[int, Declaration(fields.check_integer, OnChange.DECIDE_AGAIN, Term("rounds"))] = 0
+    limits: Annotated[
+        Mapping[str, str],
+        Declaration(
+            fields.check_resources, OnChange.DECIDE_AGAIN, _WITHIN_LIMITS, wire_name="resource_limits"
+        ),
+    ] = dataclasses.field(default_factory=dict)
+    requests: Annotated[
+        Mapping[str, str],
+        Declaration(
+            fields.check_resources, OnChange.DECIDE_AGAIN, _WITHIN_LIMITS, wire_name="resource_requests"
+        ),
+    ] = dataclasses.field(default_factory=dict)
+    maximum_restarts: Annotated[
+        int,
+        Declaration(
+            fields.check_integer,
+            OnChange.DECIDE_AGAIN,
+            Harmless("It only repeats the same client. A private data set's copies ignore it."),
+        ),
+    ] = training_api.DEFAULT_MAXIMUM_RESTARTS
+    on_hold: Annotated[
+        bool,
+        Declaration(
+            fields.check_flag,
+            OnChange.KEEP_CLIENT,
+            Harmless("It stops the client. A turn that it interrupts begins again."),
+            wire_name="resting",
+        ),
+        pydantic.Field(alias="resting"),  # its name in annotations
+    ] = False
+    generation: Annotated[
+        int,
+        Declaration(
+            fields.check_integer,
+            OnChange.KEEP_CLIENT,
+            Harmless("It only tells a resumed training from a suspended one."),
+        ),
+    ] = 0
+    evaluates: Annotated[
+        EvaluatedModel | None, Declaration(_check_model, OnChange.NEW_ASSIGNMENT, Term("use"))
+    ] = None
+    signatures: Annotated[
+        tuple[str, ...],
+        Declaration(
+            fields.check_signatures,
+            OnChange.KEEP_CLIENT,
+            Harmless("The edge verifies them against the digest and the owner's keys."),
+        ),
+    ] = ()
+    confidential: Annotated[
+        bool,
+        Declaration(
+            fields.check_flag, OnChange.REPLACE_CLIENT, Harmless("It only makes the gate verify more.")
+        ),
+    ] = False
+    packages: Annotated[
+        app_packages.Summary | None,
+        Declaration(
+            fields.check_packages,
+            OnChange.REPLACE_CLIENT,
+            Harmless("The edge compares it with the lock, which the digest covers."),
+        ),
+    ] = None
+    purpose: Annotated[str, Declaration(_check_statement, OnChange.REPLACE_CLIENT, Term("purpose"))] = ""
+    creator: Annotated[str, Declaration(_check_statement, OnChange.REPLACE_CLIENT, Term("creator"))] = ""
+    failed: Annotated[
+        bool,
+        Declaration(
+            fields.check_flag,
+            OnChange.REPLACE_CLIENT,
+            Harmless("It only limits how long the saved state of a client on hold is kept."),
+        ),
+    ] = False
 
     @property
     def has_gpu(self) -> bool:
@@ -122,7 +219,7 @@ class Assignment:
     @property
     def proven_digest(self) -> str:
         """The digest that the app's bytes must have. Empty for an installed app, even if the hub
-        sends.
+        sends one.
         """
         return self.app_digest if self.from_bundle else ""
 
@@ -137,6 +234,8 @@ class Assignment:
     def identity(self) -> Identity:
         return Identity(self.namespace, self.name, self.dataset, self.evaluates)
 
+
+DECLARATIONS = fields.read_declarations(Assignment)
 
 Checked = NewType("Checked", Assignment)
 """An assignment whose names are safe in paths and in objects. Its claims are still only the hub's word."""
@@ -170,17 +269,10 @@ def from_text(text: str) -> tuple[str, Checked]:
     return note.hub, check(note.assignment)
 
 
-_WIRE_NAMES = {
-    "run_config": "run_config_json",
-    "privacy": "privacy_json",
-    "limits": "resource_limits",
-    "requests": "resource_requests",
-    "on_hold": "resting",
-}
 _COPIED = {
-    field.name: _WIRE_NAMES.get(field.name, field.name)
-    for field in dataclasses.fields(Assignment)
-    if field.name not in ("client_app", "evaluates", "packages")
+    name: declaration.wire_name or name
+    for name, declaration in DECLARATIONS.items()
+    if name not in ("client_app", "evaluates", "packages")
 }
 """The fields that travel as they are, with their names in hanse.proto. A new field is one of them."""
 
@@ -210,7 +302,7 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Checked:
     Raises: InvalidAssignment, which names the training and the field.
     """
     # What the hub has left out gets its default.
-    sent = {field.name: _plain(value) for field, value in message.ListFields()}
+    sent = {field.name: _unwrap(value) for field, value in message.ListFields()}
     if message.same_address:
         sent.setdefault("aggregator_address", hub_address)
     copied: dict[str, Any] = dict.fromkeys(("uid", "namespace", "name", "dataset", "app_digest"), "")
@@ -231,7 +323,7 @@ def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Checked:
     )
 
 
-def _plain(value: Any) -> Any:
+def _unwrap(value: Any) -> Any:
     """Return a field's value without protobuf's containers."""
     if isinstance(value, Mapping):
         return dict(value)
@@ -246,39 +338,19 @@ def check(assignment: Assignment) -> Checked:
 
 
 def _find_problems(assignment: Assignment) -> Iterator[str]:
+    for name, declaration in DECLARATIONS.items():
+        if problem := declaration.check(declaration.wire_name or name, getattr(assignment, name)):
+            yield problem
     source = "app_digest" if assignment.from_bundle else "client_app"
-    for field in ("uid", "namespace", "name", "dataset", source):
-        if not getattr(assignment, field):
-            yield f"the hub sent no {field}"
-    for field, (most_characters, pattern, fault) in _FORMS.items():
-        text = getattr(assignment, field)
-        if text and (len(text) > most_characters or not re.fullmatch(pattern, text)):
-            yield f"its {field} {text[:100]!r} is {fault}"
-    if assignment.aggregator_address and not addresses.is_host_port(assignment.aggregator_address):
-        yield f"{assignment.aggregator_address[:100]!r} is no host:port"
-    for field, text in (("run_config_json", assignment.run_config), ("privacy_json", assignment.privacy)):
-        try:
-            if text and not isinstance(json.loads(text), dict):
-                yield f"{field} is no JSON object"
-        except (ValueError, RecursionError) as error:
-            yield f"{field} is not JSON: {error}"
-    for amounts in (assignment.requests, assignment.limits):
-        if _exceeds([*amounts, *amounts.values()], count=64, characters=meta.MAXIMUM_LABEL_KEY_CHARACTERS):
-            yield "its resources are too many or too long"
-    if _exceeds(
-        assignment.signatures, training_api.MAXIMUM_SIGNATURES, training_api.MAXIMUM_SIGNATURE_CHARACTERS
-    ):
-        yield "its signatures are too many or too long"
-    if max(len(assignment.purpose), len(assignment.creator)) > MAXIMUM_STATEMENT_CHARACTERS:
-        yield "its purpose or the name of its creator is too long"
-    packages, model = assignment.packages, assignment.evaluates
-    if packages is not None and _exceeds(packages.names, app_packages.MAXIMUM_PACKAGES, characters=100):
-        yield "the names of its packages are too many or too long"
-    if model is not None:
-        is_named = meta.is_dns_label(model.service) and meta.is_dns_label(model.training)
-        if not is_named or not re.fullmatch(service.VERSION_PATTERN, model.version):
-            yield "the model that it evaluates has an invalid name"
+    if not getattr(assignment, source):
+        yield f"the hub sent no {source}"
 
 
-def _exceeds(texts: Sequence[str], count: int, characters: int) -> bool:
-    return len(texts) > count or any(len(text) > characters for text in texts)
+def classify_change(before: Assignment, after: Assignment) -> OnChange:
+    """Return the strongest effect that the changed fields declare."""
+    effects = (
+        declaration.on_change
+        for name, declaration in DECLARATIONS.items()
+        if getattr(before, name) != getattr(after, name)
+    )
+    return max(effects, default=OnChange.KEEP_CLIENT)

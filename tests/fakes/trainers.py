@@ -7,7 +7,7 @@ from typing import Any
 
 from flwr.app import RecordDict
 
-from edge_agent.policy import decision, private_data
+from edge_agent.policy import combining, decision, private_data
 from edge_agent.policy.privacy import integer_grid
 from federation.api import dataset, policy, validation
 from tests.fakes import filtered_edge
@@ -80,7 +80,7 @@ def protection(**privacy: Any) -> Any:
 
 def decided(*rules: dict[str, Any], request: decision.Request = REQUEST, **privacy: Any) -> Any:
     """Return the decision on a private data set whose budget is untouched."""
-    allowed, data = decision.decide(request, [policy_of(*rules)], NOW), protection(**privacy)
+    allowed, data = combining.decide(request, [policy_of(*rules)], NOW), protection(**privacy)
     if not isinstance(allowed, decision.Allowed):
         return allowed
     return private_data.restrict(request, allowed, data, data.limit)

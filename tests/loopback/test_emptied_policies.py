@@ -6,7 +6,7 @@ import pathlib
 import pytest
 
 from edge_agent.agent.owner import owner_objects
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.kube import client
 from tests.fakes import controlplane, kubectl, resources
 
@@ -50,7 +50,7 @@ async def test_a_list_without_entries_is_refused_or_allows_nothing(
 
     owned = owner_objects.read([], [await api.get("EdgePolicy", "owner", namespace)])
     request = decision.Request("hub", "north", "lab", "study", "stroke", "sha256:" + "9f" * 32, "")
-    assert isinstance(decision.decide(request, owned.policies, NOW), decision.Refused)
+    assert isinstance(combining.decide(request, owned.policies, NOW), decision.Refused)
     status = owner_objects.invalid_status(owned.invalid[0], owned, NOW).manifest()
     stored = await api.replace_status("EdgePolicy", "owner", namespace, status)
     assert "spec.rules[0].datasets: has no value" in stored["status"]["conditions"][0]["message"]

@@ -14,6 +14,7 @@ import sys
 import pytest
 
 from edge_agent.agent.clients import client_workloads
+from edge_agent.policy import combining
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
 from federation.api import validation
@@ -106,7 +107,7 @@ def test_an_installed_app_has_no_digest_to_be_allowed_by() -> None:
             app_digest=read.proven_digest,
             image="",
         )
-        decision = policy.decide(request, [rules], dt.datetime.now(dt.UTC))
+        decision = combining.decide(request, [rules], dt.datetime.now(dt.UTC))
         assert isinstance(decision, policy.Allowed) is allowed
 
 

@@ -13,7 +13,7 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
 from federation.api import meta, training
 from federation.api.training import read_status
-from federation.runtime import interface
+from federation.runtime import pods
 from federation.wire import assignments
 from tests.fakes import client_pods, specs
 
@@ -44,12 +44,13 @@ IN_A_MANIFEST = {
 }
 
 
-def pod(assignment: assignments.Assignment) -> interface.Workload:
-    """Return the pod without the note of its whole assignment, which only the agent reads."""
+def build_job(assignment: assignments.Assignment) -> list[pods.Object]:
+    """Return the Job and its Secrets, without the note of the assignment, which only the agent reads."""
     arrived = assignments.from_wire(assignments.to_wire(assignment))
     workload = client_pods.make(arrived, decision.Allowed("rule", arrived.limits))
     annotations = {**workload.pod.annotations, client_workloads.ASSIGNMENT_ANNOTATION: ""}
-    return dataclasses.replace(workload, pod=dataclasses.replace(workload.pod, annotations=annotations))
+    workload = dataclasses.replace(workload, pod=dataclasses.replace(workload.pod, annotations=annotations))
+    return [pods.job(workload, pods.Platform(restarts_in_place=True)), *pods.dependents(workload, "job-uid")]
 
 
 def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
@@ -62,10 +63,10 @@ def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
 @pytest.mark.parametrize(
     "name", [field.alias or name for name, field in training.Client.model_fields.items()]
 )
-def test_each_field_of_spec_client_changes_the_pod(name: str) -> None:
+def test_each_field_of_spec_client_changes_the_job(name: str) -> None:
     assert name in IN_A_MANIFEST, "add a value for the new field to IN_A_MANIFEST"
-    assert pod(assignment_of({name: IN_A_MANIFEST[name]})) != pod(assignment_of({})), (
-        f"spec.client.{name} does not reach the pod; see the recipe in CONTRIBUTING.md"
+    assert build_job(assignment_of({name: IN_A_MANIFEST[name]})) != build_job(assignment_of({})), (
+        f"spec.client.{name} does not reach the Job; see the recipe in CONTRIBUTING.md"
     )
 
 
@@ -93,7 +94,9 @@ def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> 
     table.handle(1, events.ClientStarted(before.uid))
     assert table.states() == {before.uid: lifecycle.State.RUNNING}
 
-    assert table.handle(2, events.AssignmentsReceived((after,))) == [], "reset it in _work of lifecycle.py"
+    assert table.handle(2, events.AssignmentsReceived((after,))) == [], (
+        "declare it with OnChange.DECIDE_AGAIN"
+    )
 
 
 def another(name: str, value: Any) -> Any:
@@ -108,10 +111,12 @@ def another(name: str, value: Any) -> Any:
 @pytest.mark.parametrize(
     "name", sorted({f.name for f in dataclasses.fields(assignments.Assignment)} - {*OF_THE_AGENT})
 )
-def test_each_other_field_of_an_assignment_changes_the_pod(name: str) -> None:
+def test_each_other_field_of_an_assignment_changes_the_job(name: str) -> None:
     usual = client_pods.ASSIGNMENT
     changed = dataclasses.replace(usual, **{name: another(name, getattr(usual, name))})
-    assert pod(changed) != pod(usual), f"pass {name} on in clients/workloads.py, or list it in OF_THE_AGENT"
+    assert build_job(changed) != build_job(usual), (
+        f"pass {name} on in client_workloads.py, or list it in OF_THE_AGENT"
+    )
 
 
 def configuration(assignment: assignments.Assignment) -> bytes:
@@ -139,7 +144,7 @@ def test_each_field_for_the_client_itself_is_in_its_configuration(name: str) -> 
     usual = client_pods.ASSIGNMENT
     changed = dataclasses.replace(usual, **{name: another(name, getattr(usual, name))})
     assert configuration(changed) != configuration(usual), (
-        f"pass {name} on in _configuration of clients/workloads.py, or list it in OF_THE_RUNTIME"
+        f"pass {name} on in _configuration of client_workloads.py, or list it in OF_THE_RUNTIME"
     )
 
 

@@ -14,7 +14,7 @@ import threading
 from collections.abc import Iterable, Mapping, Sequence
 
 from edge_agent.agent.datasets import offers
-from edge_agent.policy import decision, rules
+from edge_agent.policy import combining, decision, rules
 from federation.api import dataset, errors, manifests, policy
 from federation.telemetry import logs
 
@@ -38,8 +38,8 @@ class Resources:
     datasets: tuple[dataset.EdgeDataset, ...] = ()
 
     def decide(self, request: decision.Request, now: dt.datetime) -> decision.Decision:
-        """Like `decision.decide`, but the rules are read only once."""
-        return decision.decide_by_rules(request, self._rules, now, len(self.policies))
+        """Like `combining.decide`, but the rules are read only once."""
+        return combining.decide_by_rules(request, self._rules, now, len(self.policies))
 
     @functools.cached_property
     def _rules(self) -> tuple[rules.Rule, ...]:

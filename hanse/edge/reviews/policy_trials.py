@@ -13,7 +13,7 @@ from typing import Any
 
 from coordinator.operator.planning import desired, snapshot
 from edge_agent.agent.datasets import offers
-from edge_agent.policy import answers, decision, private_data, reviews
+from edge_agent.policy import answers, combining, decision, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import manifests, meta, policy, reasons, release_words, validation
 from federation.api.dataset import EdgeDataset
@@ -254,7 +254,7 @@ def run(
         },
     )
     now = dt.datetime.now(dt.UTC)
-    decided = decision.decide(request, policies, now)
+    decided = combining.decide(request, policies, now)
     is_offered = dataset is not None or bool(policy_paths and not datasets)
     if not is_offered:
         message = f"{edge.cluster} offers no data set {assignment.dataset}; declare it in an EdgeDataset"
@@ -263,7 +263,7 @@ def run(
         session.note("the files have no EdgeDataset; add it with another --policy, or give --examples")
     eventual = decided
     if isinstance(decided, decision.Waiting):
-        eventual = decision.decide_after_waiting(request, policies, now)
+        eventual = combining.decide_after_waiting(request, policies, now)
     protection = private_data.read_protection(dataset) if dataset else None
     available = _available(edge, assignment.dataset, protection)
     if isinstance(eventual, decision.Allowed) and dataset is not None:

@@ -23,7 +23,7 @@ from edge_agent.agent.datasets import offers
 from edge_agent.client import worker
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading
-from edge_agent.policy import decision, private_data
+from edge_agent.policy import combining, decision, private_data
 from federation.api import dataset_privacy, manifests, policy, release
 from federation.apps import bundle, environment
 from federation.apps import config as app_config
@@ -177,7 +177,7 @@ class Federation:
             declared_examples=offer.examples,
         )
         policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
-        decided = decision.decide_after_waiting(request, policies, dt.datetime.now(dt.UTC))
+        decided = combining.decide_after_waiting(request, policies, dt.datetime.now(dt.UTC))
         if not isinstance(decided, decision.Allowed):
             raise SimulationError(decided.message)
         assert offer.protection is not None

@@ -11,7 +11,7 @@ import pytest
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
 from edge_agent.gate import egress, holds
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import policy
 from federation.wire import assignments
 
@@ -69,7 +69,7 @@ def outlets(tmp_path: pathlib.Path, **fields: object) -> list[egress.Egress]:
     for name in ("heart", "lungs", "liver"):
         assignment = assignments.Assignment(name, "lab", name, "rows", "", "tiny:app", "", "hub", "{}")
         request = decision.Request("hub", "north", "lab", name, "rows", "", "", declared_examples=20)
-        allowed = decision.decide(request, [owners], now)
+        allowed = combining.decide(request, [owners], now)
         route = gate.route_of("hub", assignment, allowed, offers.Offer("rows", 20))
         limited.append(egress.Egress("north", route, counts, holds.HoldFile(tmp_path, route), lambda: now))
     return limited

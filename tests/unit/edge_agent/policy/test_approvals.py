@@ -5,7 +5,7 @@ import datetime as dt
 
 import pytest
 
-from edge_agent.policy import decision, reviews, summaries
+from edge_agent.policy import combining, decision, reviews, summaries
 from federation.api import approvals
 from federation.api import policy as api
 
@@ -41,7 +41,7 @@ def with_verdict(*rules: dict, about: decision.Request = ASKED, **fields: object
 
 
 def outcome(policy: api.EdgePolicy, request: decision.Request = ASKED, **changes: object) -> str:
-    return type(decision.decide(dataclasses.replace(request, **changes), [policy], NOW)).__name__
+    return type(combining.decide(dataclasses.replace(request, **changes), [policy], NOW)).__name__
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_an_approval_covers_the_end_of_a_run_config_that_is_too_long_to_show() -
 
 def test_an_approval_expires() -> None:
     assert outcome(with_verdict(MANUAL, expires=NOW + dt.timedelta(seconds=1))) == "Allowed"
-    assert "has expired" in decision.decide(ASKED, [with_verdict(MANUAL, expires=NOW)], NOW).message
+    assert "has expired" in combining.decide(ASKED, [with_verdict(MANUAL, expires=NOW)], NOW).message
 
 
 def test_the_approval_of_a_training_covers_its_model_and_not_the_reverse() -> None:
@@ -101,7 +101,7 @@ def test_a_rejection_holds_against_other_rules_and_only_for_that_version() -> No
     policies = [make_policy(MANUAL, nightly)]
     assert reviews.build_approval_request(ASKED, "cardiology-only", policies, NOW).automatic_rule == "nightly"
     rejected = with_verdict(MANUAL, result="Rejected", reason="It sends rows.", by="grace")
-    refused = decision.decide(ASKED, [rejected, make_policy({}, name="lax")], NOW)
+    refused = combining.decide(ASKED, [rejected, make_policy({}, name="lax")], NOW)
     assert refused.message == "the owner of budapest has rejected it: It sends rows."
     assert outcome(rejected, run_config="{}") == "Waiting"
 
@@ -123,7 +123,7 @@ def test_leaving_out_creator_or_purpose_gains_nothing(field: str, pattern: str) 
     denying = make_policy({**selector, "effect": "Deny"}, anything)
     assert [outcome(denying, **change) for change in stated] == ["Refused", "Allowed", "Refused"]
     filtering = make_policy({**selector, "release": {"arrays": ["w"]}}, anything)
-    assert decision.decide(dataclasses.replace(ASKED, **{field: ""}), [filtering], NOW).release is not None
+    assert combining.decide(dataclasses.replace(ASKED, **{field: ""}), [filtering], NOW).release is not None
 
 
 ANY_TRAINING = {"name": "any-training"}
@@ -148,14 +148,14 @@ def test_rejected_code_needs_an_approval_under_every_rule(change: dict) -> None:
     changed, rejecting = dataclasses.replace(ASKED, **change), with_verdict(MANUAL, **REJECTED)
     by_name = {api.APPROVAL_ANNOTATION: changed.terms.training}
     policies = [rejecting, make_policy(ANY_TRAINING, name="lax", annotations=by_name)]
-    waiting = decision.decide(changed, policies, NOW)
+    waiting = combining.decide(changed, policies, NOW)
     assert waiting.terms == changed.terms
     assert "has rejected this code" in waiting.message
     assert "It sends rows" not in waiting.message, "the reason may be meant for another team"
     review = reviews.build_approval_request(changed, waiting.rule, policies, NOW)
     assert "You have rejected this code in cardiology/hospitals: It sends rows." in review.warnings
     assert (review.automatic_rule, review.leaves[0].startswith("Everything")) == ("", True)
-    assert decision.decide(changed, [rejecting, with_verdict(ANY_TRAINING, about=changed)], NOW).verdict
+    assert combining.decide(changed, [rejecting, with_verdict(ANY_TRAINING, about=changed)], NOW).verdict
 
 
 @pytest.mark.parametrize(
@@ -189,12 +189,12 @@ def test_a_training_that_calls_itself_an_evaluation_is_refused(change: dict) -> 
 def test_the_evaluations_under_an_approval_have_a_count_of_their_own() -> None:
     rule = MANUAL | {"release": {"arrays": ["weights"]}}
     training, evaluation = (
-        decision.decide(asked, [with_verdict(rule)], NOW) for asked in (ASKED, EVALUATION)
+        combining.decide(asked, [with_verdict(rule)], NOW) for asked in (ASKED, EVALUATION)
     )
     assert training.approved_replies == evaluation.approved_replies == 2 * 20 + 10
     assert len({None, training.approval, evaluation.approval}) == 3
     by_name = make_policy(rule, annotations={api.APPROVAL_ANNOTATION: "cardiology/hospitals"})
-    assert decision.decide(EVALUATION, [by_name], NOW).approved_replies is None
+    assert combining.decide(EVALUATION, [by_name], NOW).approved_replies is None
 
 
 def halt(**rule: object) -> api.EdgePolicy:
@@ -203,9 +203,9 @@ def halt(**rule: object) -> api.EdgePolicy:
 
 @pytest.mark.parametrize("asked", [ASKED, EVALUATION, SERVICE], ids=lambda asked: asked.use.value)
 def test_a_halt_lets_all_that_is_allowed_wait(asked: decision.Request) -> None:
-    halted = decision.decide(asked, [with_verdict(MANUAL), halt()], NOW)
+    halted = combining.decide(asked, [with_verdict(MANUAL), halt()], NOW)
     assert (type(halted), halted.reason, halted.terms) == (decision.Waiting, "Halted", None)
-    assert decision.decide(asked, [with_verdict(MANUAL), halt(datasets=["other"])], NOW).verdict
+    assert combining.decide(asked, [with_verdict(MANUAL), halt(datasets=["other"])], NOW).verdict
 
 
 def test_a_halt_changes_no_refusal_no_review_and_no_summary() -> None:
@@ -214,7 +214,7 @@ def test_a_halt_changes_no_refusal_no_review_and_no_summary() -> None:
         make_policy(MANUAL),
         make_policy({"datasets": ["other"]}),
     ):
-        assert decision.decide(ASKED, [policy, halt()], NOW) == decision.decide(ASKED, [policy], NOW)
+        assert combining.decide(ASKED, [policy, halt()], NOW) == combining.decide(ASKED, [policy], NOW)
     plain, halted = [make_policy(MANUAL)], [make_policy(MANUAL), halt()]
     review, halted_review = (
         reviews.build_approval_request(ASKED, "rule", them, NOW) for them in (plain, halted)

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from edge_agent.policy import behaviour, decision, reviews, rules
+from edge_agent.policy import behaviour, combining, decision, reviews, rules
 from federation.api import approvals, gate_terms
-from federation.wire import assignments, served_models
+from federation.wire import assignment_fields, assignments, served_models
 from tests.fakes import trainers
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", trainers.DIGEST, rounds=5)
@@ -45,9 +45,13 @@ def approving(request: decision.Request, *rules: dict[str, Any]) -> Any:
 @pytest.mark.promise("An approval covers all that the hub can change about a client or a model server")
 @pytest.mark.parametrize("field", [field.name for field in dataclasses.fields(assignments.Assignment)])
 def test_each_field_of_an_assignment_changes_the_terms_or_is_harmless(field: str) -> None:
-    if field not in behaviour.HARMLESS or field == "name":
-        changed = dataclasses.replace(ASSIGNMENT, **{field: OTHER_VALUES.get(field, "other")})
-        assert request_of(changed).terms != request_of(ASSIGNMENT).terms
+    approval = assignments.DECLARATIONS[field].approval
+    changed = dataclasses.replace(ASSIGNMENT, **{field: OTHER_VALUES.get(field, "other")})
+    before, after = request_of(ASSIGNMENT).terms, request_of(changed).terms
+    if isinstance(approval, assignment_fields.Term):
+        assert getattr(after, approval.name) != getattr(before, approval.name)
+    else:
+        assert after == before
 
 
 def test_each_field_of_a_served_model_is_a_term_or_harmless_and_each_term_is_shown() -> None:
@@ -55,7 +59,7 @@ def test_each_field_of_a_served_model_is_a_term_or_harmless_and_each_term_is_sho
     parts = {part.term for part in behaviour.PARTS}
     assert served - behaviour.HARMLESS.keys() <= parts | {"namespace", "training"}
     assert parts | {"training", "use"} == approvals.Terms.model_fields.keys()
-    assert behaviour.HARMLESS.keys() <= served | {field.name for field in dataclasses.fields(ASSIGNMENT)}
+    assert behaviour.HARMLESS.keys() <= served
 
 
 @pytest.mark.parametrize(
@@ -70,9 +74,9 @@ def test_neither_an_approval_nor_a_digest_covers_a_predictor_of_the_hubs_choice(
     fields: dict[str, Any], with_predictor: type
 ) -> None:
     owners = [approving(trainers.REQUEST, {"name": "read", "serve": "Allow", **fields})]
-    assert isinstance(decision.decide(SERVICE, owners, trainers.NOW), decision.Allowed)
+    assert isinstance(combining.decide(SERVICE, owners, trainers.NOW), decision.Allowed)
     chosen = dataclasses.replace(SERVICE, predictor="os:system")
-    assert isinstance(decision.decide(chosen, owners, trainers.NOW), with_predictor)
+    assert isinstance(combining.decide(chosen, owners, trainers.NOW), with_predictor)
 
 
 def test_an_owner_can_approve_one_predictor_and_a_predictor_lifts_no_denial() -> None:
@@ -84,10 +88,10 @@ def test_an_owner_can_approve_one_predictor_and_a_predictor_lifts_no_denial() ->
         (p.label, text) for p, text in behaviour.list_shown_parts(chosen.terms)
     ]
     owners = [approving(chosen, rule | {"approval": "Manual"})]
-    assert isinstance(decision.decide(chosen, owners, trainers.NOW), decision.Allowed)
+    assert isinstance(combining.decide(chosen, owners, trainers.NOW), decision.Allowed)
     denial = {"name": "no", "effect": "Deny", "apps": {"digests": [trainers.DIGEST]}}
     assert isinstance(
-        decision.decide(chosen, [trainers.policy_of(rule, denial)], trainers.NOW), decision.Refused
+        combining.decide(chosen, [trainers.policy_of(rule, denial)], trainers.NOW), decision.Refused
     )
 
 
@@ -109,7 +113,7 @@ def test_an_approval_bounds_the_replies_by_its_rounds(
     change: dict[str, Any], rounds: int, replies: int
 ) -> None:
     request = request_of(dataclasses.replace(ASSIGNMENT, rounds=rounds))
-    allowed = decision.decide(request, [approving(request, TUTORIAL | change)], trainers.NOW)
+    allowed = combining.decide(request, [approving(request, TUTORIAL | change)], trainers.NOW)
     assert allowed.approved_replies == replies
 
 
@@ -157,7 +161,7 @@ def test_replies_are_counted_under_one_name_until_the_owner_approves_again() -> 
     (rule,) = rules.read(approving(request, TUTORIAL))
 
     def approval(asked: decision.Request, by: rules.Rule) -> str | None:
-        return decision.decide_by_rules(asked, [by], trainers.NOW).approval
+        return combining.decide_by_rules(asked, [by], trainers.NOW).approval
 
     first = approval(request, rule)
     assert first

@@ -7,8 +7,8 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
+from edge_agent.policy import combining, rules
 from edge_agent.policy import decision as policy
-from edge_agent.policy import rules
 from federation.api import policy as api
 from federation.api import reasons
 
@@ -41,12 +41,12 @@ def make_policy(*stated: dict, name: str = "owner", annotations: dict | None = N
 
 
 def decide(*stated: dict, now: dt.datetime = NOW, **changes: object) -> policy.Decision:
-    return policy.decide(dataclasses.replace(REQUEST, **changes), [make_policy(*stated)], now)
+    return combining.decide(dataclasses.replace(REQUEST, **changes), [make_policy(*stated)], now)
 
 
 def test_without_a_policy_nothing_runs() -> None:
     """The refusal names the cluster and what its owner can do."""
-    decision = policy.decide(REQUEST, [], NOW)
+    decision = combining.decide(REQUEST, [], NOW)
     assert decision == policy.Refused(
         Reason.NO_POLICY,
         "",
@@ -300,7 +300,7 @@ def test_manual_approval_waits_until_the_owner_gives_it() -> None:
     assert "the owner gives it with `hanse approve cardiology/hospitals`" in waiting.message
     assert waiting.policy == "owner"
     approved = make_policy(rule, annotations={api.APPROVAL_ANNOTATION: "other/one, cardiology/hospitals"})
-    assert isinstance(policy.decide(REQUEST, [approved], NOW), policy.Allowed)
+    assert isinstance(combining.decide(REQUEST, [approved], NOW), policy.Allowed)
 
 
 def test_a_rule_that_cannot_be_read_closes_its_policy() -> None:
@@ -318,7 +318,7 @@ def test_a_deny_rule_that_cannot_be_read_denies() -> None:
     broken = make_policy(
         {"effect": "Deny", "schedule": {"windows": ["Mon 10:00-11:00 Moon/Sea"]}}, name="broken"
     )
-    decision = policy.decide(REQUEST, [make_policy({}), broken], NOW)
+    decision = combining.decide(REQUEST, [make_policy({}), broken], NOW)
     assert isinstance(decision, policy.Refused)
 
 
@@ -356,8 +356,8 @@ def test_law_a_deny_rule_more_never_allows_more(
     request: policy.Request, stated: list[rules.Rule], added: rules.Rule
 ) -> None:
     """What was not allowed is not allowed by adding a Deny rule."""
-    before = policy.decide_by_rules(request, stated, NOW)
-    after = policy.decide_by_rules(request, [*stated, dataclasses.replace(added, denies=True)], NOW)
+    before = combining.decide_by_rules(request, stated, NOW)
+    after = combining.decide_by_rules(request, [*stated, dataclasses.replace(added, denies=True)], NOW)
     assert isinstance(before, policy.Allowed) or not isinstance(after, policy.Allowed)
 
 
@@ -368,14 +368,16 @@ def test_law_the_order_of_rules_does_not_matter(
     """Not for the outcome, not for the rule, not for the words."""
     shuffled = list(stated)
     rng.shuffle(shuffled)
-    assert policy.decide_by_rules(request, stated, NOW) == policy.decide_by_rules(request, shuffled, NOW)
+    assert combining.decide_by_rules(request, stated, NOW) == combining.decide_by_rules(
+        request, shuffled, NOW
+    )
 
 
 @pytest.mark.promise("Nothing runs on an edge without a policy that allows it")
 @hypothesis.given(requests)
 def test_law_no_policy_refuses_all(request: policy.Request) -> None:
     """Whatever is asked."""
-    decision = policy.decide(request, [], NOW)
+    decision = combining.decide(request, [], NOW)
     assert isinstance(decision, policy.Refused)
     assert decision.reason == Reason.NO_POLICY
 

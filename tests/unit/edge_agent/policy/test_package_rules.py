@@ -8,7 +8,7 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import app_packages, errors, policy, validation
 
 DIGEST = "sha256:" + "9f" * 32
@@ -25,7 +25,7 @@ def decide(request: decision.Request, **fields: Any) -> decision.Decision:
     }
     owners = validation.parse(manifest, "policy.yaml")
     assert isinstance(owners, policy.EdgePolicy)
-    return decision.decide(request, [owners], dt.datetime(2026, 1, 1, tzinfo=dt.UTC))
+    return combining.decide(request, [owners], dt.datetime(2026, 1, 1, tzinfo=dt.UTC))
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,8 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from edge_agent.policy import decision, rules
+from edge_agent.policy import combining, decision, rules
+from edge_agent.policy.verdicts import find_rejection_of_code
 from federation.api import app_packages, approvals, gate_terms
 from federation.api import policy as api
 from federation.apps import signatures
@@ -45,7 +46,7 @@ def policy(*stated: dict, verdicts: tuple = (), named: str = "") -> api.EdgePoli
 
 def decide(*stated: dict, verdicts: tuple = (), named: str = "", **changes: object) -> decision.Decision:
     owners = policy(*stated, verdicts=verdicts, named=named)
-    return decision.decide(dataclasses.replace(REQUEST, **changes), [owners], NOW)
+    return combining.decide(dataclasses.replace(REQUEST, **changes), [owners], NOW)
 
 
 def epsilon(text: str) -> dict:
@@ -151,7 +152,7 @@ def test_a_broken_rule_names_its_own_fault_and_leaves_denials_as_they_are() -> N
 )
 def test_a_rule_that_no_schema_has_checked_allows_nothing(rule: api.PolicyRule) -> None:
     unchecked = policy({}).model_copy(update={"spec": api.EdgePolicySpec.model_construct(rules=(rule,))})
-    assert "cannot be enforced" in decision.decide(REQUEST, [unchecked], NOW).message
+    assert "cannot be enforced" in combining.decide(REQUEST, [unchecked], NOW).message
 
 
 def test_a_rule_that_denies_signed_apps_denies_only_those_and_no_addition_lifts_it() -> None:
@@ -295,14 +296,14 @@ def test_the_latest_rejection_of_the_same_code_is_found() -> None:
         verdict("Rejected", 1, rounds=1),
     )
     stated = rules.read(policy({}, verdicts=rejections))
-    assert decision.find_rejection_of_code(REQUEST, stated).reason == "day 3"
+    assert find_rejection_of_code(REQUEST, stated).reason == "day 3"
     installed = dataclasses.replace(REQUEST, app_digest="", **SERVICE)
-    assert decision.find_rejection_of_code(installed, stated) is None
+    assert find_rejection_of_code(installed, stated) is None
 
 
 def test_a_denial_holds_also_among_the_rules_that_need_no_approval() -> None:
     denial = DENY | {"approval": "Manual"}
-    assert isinstance(decision.without_approval(REQUEST, [policy({}, denial)], NOW), decision.Refused)
+    assert isinstance(combining.decide_without_approval(REQUEST, [policy({}, denial)], NOW), decision.Refused)
 
 
 def test_approved_apps_are_listed_once_and_the_oldest_first() -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from tests.unit.edge_agent.policy.test_decision import DIGEST, NOW, REQUEST, make_policy
 
 RULE = {
@@ -24,7 +24,7 @@ GOOD = {"label": "sick", "epochs": 1, "group": "ward", "rate": 0.1}
 
 def decide(settings: dict[str, Any], *rules: dict[str, Any], **request: Any) -> decision.Decision:
     asked = dataclasses.replace(REQUEST, run_config=json.dumps(settings), **request)
-    return decision.decide(asked, [make_policy(*(rules or [RULE]))], NOW)
+    return combining.decide(asked, [make_policy(*(rules or [RULE]))], NOW)
 
 
 @pytest.mark.parametrize("change", [{}, {"epochs": 1.0}, {"rate": 1}, {"seed": 7, "rounds": "many"}])

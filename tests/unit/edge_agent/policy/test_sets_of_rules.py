@@ -8,7 +8,7 @@ import hypothesis
 import pytest
 from hypothesis import strategies as st
 
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import gate_terms, policy
 from federation.policy import members
 
@@ -84,7 +84,7 @@ def decide(request: decision.Request, *rules: Rule) -> decision.Decision:
         )
         for index, rule in enumerate(rules)
     ]
-    return decision.decide(request, policies, NOW)
+    return combining.decide(request, policies, NOW)
 
 
 def assert_no_more_leaves(together: decision.Decision, alone: decision.Decision) -> None:

@@ -7,7 +7,7 @@ import pytest
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.sample_and_aggregate import admission, pinning
 from edge_agent.gate import routes
-from edge_agent.policy import decision, private_data, reviews, summaries
+from edge_agent.policy import combining, decision, private_data, reviews, summaries
 from federation.api import errors
 from federation.wire import assignments
 from hanse.edge.reviews import rule_words
@@ -42,7 +42,7 @@ def test_a_rule_that_would_trust_unread_code_is_invalid(rule, cause):
 def test_the_agent_does_not_rely_on_the_schema(change):
     owner = policy_of(RULE)
     spec = owner.spec.model_copy(update={"rules": (owner.spec.rules[0].model_copy(update=change),)})
-    refusal = decision.decide(REQUEST, [owner.model_copy(update={"spec": spec})], NOW)
+    refusal = combining.decide(REQUEST, [owner.model_copy(update={"spec": spec})], NOW)
     assert "cannot be enforced" in refusal.message
 
 
@@ -63,7 +63,7 @@ def test_copies_do_not_spend_the_budget_while_the_trainers_rule_waits(wait):
 
 
 def test_a_trainer_is_refused_where_no_noise_would_be_added():
-    allowed = decision.decide(REQUEST, [policy_of(ANY_APP, RULE)], NOW)
+    allowed = combining.decide(REQUEST, [policy_of(ANY_APP, RULE)], NOW)
     assert "sets privacy.trainer" in private_data.restrict(REQUEST, allowed, None, 0.0).message
     assert "may send nothing" in summaries.describe_rules("rows", [policy_of(RULE)])[0]
 
@@ -100,7 +100,7 @@ def test_a_training_never_changes_between_trainer_and_copies(tmp_path, first, la
     assignment = assignments.Assignment("uid", "lab", "study", "rows", "")
 
     def admitted(rule):
-        allowed = decision.decide(REQUEST, [policy_of(rule)], NOW)
+        allowed = combining.decide(REQUEST, [policy_of(rule)], NOW)
         return admission.Admission(tmp_path, {}).restrict(assignment, REQUEST, allowed, protection(), ())
 
     pin = pinning.Pin(settings=pinning.settings_of(admitted(first).privacy))

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent.owner import owner_objects
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import checking, errors, meta, resources, schema, validation
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)
@@ -223,7 +223,7 @@ def test_a_list_without_its_last_entry_allows_nothing(place: Place) -> None:
     def is_allowed(rule: dict[str, Any], applied: dict[str, Any]) -> bool:
         stored = document("EdgePolicy", {"rules": [rule]}, {"rules": [applied]})
         policies = owner_objects.read([], [stored]).policies
-        return isinstance(decision.decide(REQUEST, policies, NOW), decision.Allowed)
+        return isinstance(combining.decide(REQUEST, policies, NOW), decision.Allowed)
 
     lax = {"name": "lax"}
     assert is_allowed(lax, lax)
@@ -240,7 +240,7 @@ def test_a_value_that_was_set_after_the_apply_counts() -> None:
 def test_a_stored_policy_with_an_empty_field_says_why_it_allows_nothing() -> None:
     stored = document("EdgePolicy", {"rules": [{"name": "read", "apps": {}}]})
     owned = owner_objects.read([], [stored])
-    assert isinstance(decision.decide(REQUEST, owned.policies, NOW), decision.Refused)
+    assert isinstance(combining.decide(REQUEST, owned.policies, NOW), decision.Refused)
     status = owner_objects.invalid_status(owned.invalid[0], owned, NOW)
     (enforced,) = (condition for condition in status.conditions if condition.type == "Enforced")
     assert (enforced.status, enforced.reason) == ("False", "InvalidRule")

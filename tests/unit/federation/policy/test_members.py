@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import gate_terms, policy
 from federation.policy import members
 
@@ -29,7 +29,7 @@ LAX, STRICT = {"name": "all"}, {"name": "masked", "privacy": {"secureAggregation
 def decide(*rules: dict[str, Any], **changes: Any) -> Any:
     owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
     now = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
-    return decision.decide(dataclasses.replace(REQUEST, **changes), [owners], now)
+    return combining.decide(dataclasses.replace(REQUEST, **changes), [owners], now)
 
 
 def test_masks_follow_the_training_and_known_members_follow_the_strictest_rule() -> None:

@@ -6,7 +6,7 @@ from collections.abc import Callable
 import pytest
 
 from federation.api import app_packages, training
-from federation.wire import assignments
+from federation.wire import assignment_fields, assignments
 
 ASSIGNMENT = assignments.Assignment(
     uid="u1",
@@ -97,6 +97,10 @@ def test_each_value_of_the_hub_has_a_limit(make: Callable[[int], dict], most: in
         {"aggregator_address": "unix:/run/docker.sock"},
         {"run_config": "[]"},
         {"privacy": "{"},
+        *(
+            {field: "\0"}
+            for field in ("uid", "app_digest", "client_app", "image", "strategy", "aggregator_server_name")
+        ),
         *(evaluating(**{field: ".."}) for field in ("service", "training", "version")),
     ],
 )
@@ -110,3 +114,25 @@ def test_an_assignment_needs_no_address_and_no_packages_and_a_note_no_run_config
         ASSIGNMENT, aggregator_address="", packages=None, evaluates=None, run_config=""
     )
     assert assignments.from_text(assignments.to_text("hub", bare)) == ("hub", bare)
+
+
+def test_a_field_without_a_check_is_impossible() -> None:
+    extended = dataclasses.make_dataclass("Extended", [("colour", str | None)])
+    with pytest.raises(TypeError, match="colour has no check"):
+        assignment_fields.read_declarations(extended)
+
+
+@pytest.mark.parametrize("field", ["rounds", "failed"])
+def test_the_check_of_a_number_or_a_flag_admits_no_text(field: str) -> None:
+    with pytest.raises(assignments.InvalidAssignment, match=field):
+        assignments.check(dataclasses.replace(ASSIGNMENT, **{field: "../1"}))
+
+
+@pytest.mark.parametrize("field", sorted(assignments.DECLARATIONS.keys() - {"uid"}))
+def test_no_client_outlives_its_identity_or_the_terms_of_its_approval(field: str) -> None:
+    changed = dataclasses.replace(ASSIGNMENT, **{field: "other"})
+    effect, effects = assignments.classify_change(ASSIGNMENT, changed), assignment_fields.OnChange
+    assert (effect is effects.NEW_ASSIGNMENT) == (changed.identity != ASSIGNMENT.identity)
+    if isinstance(assignments.DECLARATIONS[field].approval, assignment_fields.Term) and field != "rounds":
+        assert effect >= effects.REPLACE_CLIENT
+    assert assignments.classify_change(changed, changed) is effects.KEEP_CLIENT

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 import yaml
 
-from edge_agent.policy import decision, summaries
+from edge_agent.policy import combining, decision, summaries
 from federation.api import cluster as cluster_api
 from federation.api import policy as api
 from federation.apps import lock as locks
@@ -88,7 +88,7 @@ def test_no_warning_is_wrong_and_no_refusal_comes_unannounced(publish: str) -> N
             own,
             packages=training.packages,
         )
-        is_refused = isinstance(decision.decide(request, [owned], dt.datetime.now(dt.UTC)), decision.Refused)
+        is_refused = isinstance(combining.decide(request, [owned], dt.datetime.now(dt.UTC)), decision.Refused)
         said = " ".join(owners_rules.warnings([cluster_api.read_cluster(edge(owned))], training))
         if publish == api.Publication.REQUIREMENTS:
             assert ("will refuse" in said) == is_refused and "not checked" not in said, (rule, image, lock)

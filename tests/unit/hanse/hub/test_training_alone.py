@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import validation
 from federation.api.errors import ManifestError
 from federation.kube import object_watch
@@ -124,7 +124,7 @@ def test_a_rule_for_one_training_does_not_allow_its_comparison(tmp_path: Path) -
     def is_allowed(training: str, *named: str) -> bool:
         policy = trainers.policy_of({"name": "heart", "trainings": [{"name": name} for name in named]})
         request = dataclasses.replace(trainers.REQUEST, training=training)
-        return isinstance(decision.decide(request, [policy], trainers.NOW), decision.Allowed)
+        return isinstance(combining.decide(request, [policy], trainers.NOW), decision.Allowed)
 
     alone = training_alone.manifest_of(federated(tmp_path), "ulm")["metadata"]["name"]
     assert is_allowed("heart", "heart")

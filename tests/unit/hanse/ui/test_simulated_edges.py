@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from edge_agent.agent.owner import owner_files, owner_report
-from edge_agent.policy import decision, reviews
+from edge_agent.policy import combining, decision, reviews
 from federation.api import policy
 from federation.api.text import yaml_text
 from federation.audit import events, files, writer
@@ -45,7 +45,7 @@ async def waiting_edge(place: Path) -> simulated_edges.Simulated:
 async def test_decisions_reach_the_agent_until_the_run_ends(tmp_path: Path) -> None:
     def decided() -> type:
         policies = owner_files.Directory(tmp_path / "resources").read().policies
-        return type(decision.decide(REQUEST, policies, dt.datetime.now(dt.UTC)))
+        return type(combining.decide(REQUEST, policies, dt.datetime.now(dt.UTC)))
 
     with outcomes.claim(tmp_path / "run"):
         edge = await waiting_edge(tmp_path)

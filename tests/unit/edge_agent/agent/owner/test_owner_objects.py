@@ -10,6 +10,7 @@ import pytest
 from edge_agent.agent.clients import setups
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.agent.owner import owner_objects
+from edge_agent.policy import combining
 from edge_agent.policy import decision as policy
 from federation.api import approvals, conditions, meta
 from federation.api import policy as policy_api
@@ -223,12 +224,12 @@ def test_a_policy_that_cannot_be_read_denies_everything() -> None:
     broken = a_policy("broken", effect="Perhaps")
     read = owner_objects.read([], [a_policy(), broken])
     assert "EdgePolicy broken" in read.unreadable
-    decision = policy.decide(REQUEST, owner_objects.declared(read, {}).policies, NOW)
+    decision = combining.decide(REQUEST, owner_objects.declared(read, {}).policies, NOW)
     assert isinstance(decision, policy.Refused)
     assert "not-readable" in decision.message
     without = owner_objects.read([], [a_policy()])
     assert isinstance(
-        policy.decide(REQUEST, owner_objects.declared(without, {}).policies, NOW), policy.Allowed
+        combining.decide(REQUEST, owner_objects.declared(without, {}).policies, NOW), policy.Allowed
     )
 
 

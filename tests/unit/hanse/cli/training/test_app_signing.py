@@ -21,7 +21,7 @@ from flwr.supercore.primitives import asymmetric_ed25519
 from typer.testing import CliRunner
 
 from coordinator.operator.planning import desired, runs, snapshot
-from edge_agent.policy import decision
+from edge_agent.policy import combining, decision
 from federation.api import policy, training
 from federation.api.training import read_status
 from federation.apps import bundle, signatures
@@ -89,7 +89,7 @@ def decided(*, rules=(RULE,), options="", client_app="", **changes):
         config_maps={"hanse-signing-keys": keys},
     )
     owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
-    return decision.decide(dataclasses.replace(request, **changes), [owners], dt.datetime.now(dt.UTC))
+    return combining.decide(dataclasses.replace(request, **changes), [owners], dt.datetime.now(dt.UTC))
 
 
 @pytest.mark.parametrize("name", ["signature", "older-signature", "review"])

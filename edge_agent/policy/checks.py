@@ -1,0 +1,243 @@
+"""Checks whether one Allow rule allows a request: first its selectors, then its conditions."""
+
+from __future__ import annotations
+
+import collections
+import dataclasses
+import datetime as dt
+import decimal
+import json
+
+from edge_agent.policy import (
+    rules,
+    run_configs,
+    selection,
+    verdicts,
+)
+from edge_agent.policy.decision import Request, Use
+from edge_agent.policy.findings import Check, Finding, format_choices
+from federation.api import app_packages, meta, reasons, sentences
+
+_Reason = reasons.ClusterReason
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Obstacle:
+    """The first check of a rule that a request fails."""
+
+    rule: rules.Rule
+    finding: Finding
+    passed_checks: int
+
+
+def find_first_obstacle(request: Request, rule: rules.Rule, now: dt.datetime) -> Obstacle | None:
+    """Return None if the rule allows the request now."""
+    for passed_checks, check in enumerate(_CHECKS):
+        finding = check(request, rule, now)
+        if finding is not None:
+            return Obstacle(rule, finding, passed_checks)
+    return None
+
+
+def _check_usable(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.unusable is None:
+        return None
+    return Finding(_Reason.POLICY_DENIED, f"cannot be enforced: {rule.unusable}; ask its owner to correct it")
+
+
+def _check_service(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if request.use is Use.TRAINING or rule.serves:
+        return None
+    return Finding(
+        _Reason.POLICY_DENIED,
+        "allows trainings, but does not let their models answer requests; ask its owner for `serve: Allow`",
+    )
+
+
+def _check_packages(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    problem = "" if request.packages is None else _find_package_problem(request.packages, rule)
+    return Finding(_Reason.PACKAGES_NOT_ALLOWED, problem) if problem else None
+
+
+def _find_package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
+    if rule.relies_on_images:
+        return (
+            f"names {'signers' if rule.images is None else 'images'} and no packages, and this app brings "
+            "packages or files; ask its owner to add `packages` to the rule"
+        )
+    if unlisted := packages.not_among(None if rule.packages is None else rule.packages.names):
+        return f"does not allow the packages {sentences.listed(unlisted, 5)}; ask its owner to list them"
+    if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
+        return (
+            f"allows {sentences.size(rule.package_bytes)} of packages and files, and this app brings "
+            f"{sentences.size(packages.size)}; remove a dependency or ask its owner"
+        )
+    return ""
+
+
+def _check_run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.run_config is None or request.use is Use.SERVICE:  # its evaluation was checked
+        return None
+    problem = run_configs.find_problem(rule.run_config, json.loads(request.run_config))
+    return Finding(_Reason.POLICY_DENIED, problem) if problem else None
+
+
+def _check_privacy(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.maximum_epsilon is None or request.use is Use.SERVICE:  # its evaluation was checked
+        return None
+    demand = f"demands differential privacy with an epsilon of at most {_format_number(rule.maximum_epsilon)}"
+    epsilon = rules.read_promised_epsilon(request.privacy)
+    if epsilon is None:
+        return Finding(
+            _Reason.PRIVACY_INSUFFICIENT, f"{demand}, and the training promises none; set spec.privacy"
+        )
+    if epsilon <= rule.maximum_epsilon:
+        return None
+    return Finding(
+        _Reason.PRIVACY_INSUFFICIENT,
+        f"{demand}, and the training promises {_format_number(epsilon)}; lower it in spec.privacy or ask "
+        "its owner",
+    )
+
+
+def _check_limits(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    for resource, ceiling in sorted(rule.ceilings.items()):
+        most = meta.quantity(ceiling)
+        for wishes in (request.requests, request.limits):
+            wish = wishes.get(resource)
+            if wish is None:
+                continue
+            try:
+                within = meta.quantity(wish) <= most
+            except ValueError as error:
+                return Finding(
+                    _Reason.LIMIT_EXCEEDED, f"limits {resource}, and {error}; correct spec.client.resources"
+                )
+            if not within:
+                return Finding(
+                    _Reason.LIMIT_EXCEEDED,
+                    f"allows {ceiling} of {resource}, and the training asks for {wish}; "
+                    "lower spec.client.resources or ask its owner",
+                )
+    if rule.maximum_rounds is not None and request.use is Use.TRAINING:
+        most_rounds = f"allows {rule.maximum_rounds} rounds"
+        if request.rounds == 0:
+            return Finding(
+                _Reason.LIMIT_EXCEEDED,
+                f"{most_rounds}, and the training does not state its number of rounds; "
+                "set num-server-rounds in spec.app.runConfig or ask its owner",
+            )
+        if request.rounds > rule.maximum_rounds:
+            return Finding(
+                _Reason.LIMIT_EXCEEDED,
+                f"{most_rounds}, and the training asks for {request.rounds}; ask for fewer or ask its owner",
+            )
+    return None
+
+
+_PARTS_OF_A_GPU = frozenset(
+    {
+        "aliyun.com/gpu-mem",
+        "gpu.intel.com/memory.max",
+        "gpu.intel.com/millicores",
+        "nvidia.com/gpucores",
+        "nvidia.com/gpumem",
+        "nvidia.com/gpumem-percentage",
+        "volcano.sh/vgpu-cores",
+        "volcano.sh/vgpu-memory",
+    }
+)
+"""These measure the memory or time of a shared GPU. Alone, they still give access to one."""
+
+
+def _check_gpus(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    """Count every extended resource as a GPU, because the hub chooses the name.
+
+    AMD names partitions like amd.com/cpx_nps4, and with DRA a cluster's administrator chooses any name.
+    """
+    ceiling = rule.ceilings.get(rules.GPU_RESOURCE)
+    if ceiling is None:
+        return None
+    amounts: dict[str, decimal.Decimal] = collections.defaultdict(decimal.Decimal)
+    try:
+        for name, wish in (*request.requests.items(), *request.limits.items()):
+            if "/" in name:
+                amounts[name] = max(amounts[name], meta.quantity(wish))
+    except ValueError as error:
+        return Finding(_Reason.LIMIT_EXCEEDED, f"limits GPUs, and {error}; correct spec.client.resources")
+    devices = sum(amount for name, amount in amounts.items() if name not in _PARTS_OF_A_GPU)
+    count = devices or int(any(amounts.values()))
+    if count <= meta.quantity(ceiling):
+        return None
+    return Finding(
+        _Reason.LIMIT_EXCEEDED,
+        f"limits GPUs and other devices to {ceiling}, and the training asks for {count} "
+        f"({', '.join(sorted(amounts))}); lower spec.client.resources or ask its owner",
+    )
+
+
+def _check_examples(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    return (
+        None
+        if rule.minimum_examples is None
+        else check_minimum_examples(request, rule.minimum_examples, "limits")
+    )
+
+
+def check_minimum_examples(request: Request, minimum: int, section: str) -> Finding | None:
+    demand = f"demands at least {minimum} examples" if minimum > 1 else "demands a count of examples"
+    if request.declared_examples is None:
+        return Finding(
+            _Reason.TOO_FEW_EXAMPLES,
+            f"{demand}, and data set {request.dataset} declares none; "
+            "its owner can set spec.declare.examples",
+        )
+    if request.declared_examples >= minimum:
+        return None
+    return Finding(
+        _Reason.TOO_FEW_EXAMPLES,
+        f"{demand}, and data set {request.dataset} has {request.declared_examples}; "
+        f"ask its owner to lower {section}.minimumExamples or to add data",
+    )
+
+
+def _check_schedule(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    # Windows keep clients from the data at other times. A model server does not open the data.
+    if rule.windows is None or request.use is Use.SERVICE or rules.is_open(rule.windows, now):
+        return None
+    until = rules.find_next_opening(rule.windows, now)
+    zone = rule.windows[0].zone if rule.windows else dt.UTC
+    opening = f"at {until.astimezone(zone):%Y-%m-%d %H:%M} {zone}" if until else "never"
+    return Finding(
+        _Reason.OUTSIDE_SCHEDULE,
+        f"allows it only during {format_choices([window.text for window in rule.windows])}; it may run next "
+        f"{opening}",
+        waits=True,
+        until=until,
+    )
+
+
+def _format_number(number: decimal.Decimal) -> str:
+    return f"{number.normalize():f}"
+
+
+_CHECKS: tuple[Check, ...] = (
+    _check_usable,
+    selection.check_training,
+    selection.check_creator,
+    selection.check_purpose,
+    selection.check_dataset,
+    _check_service,
+    selection.check_image,
+    selection.check_app,
+    selection.check_strategy,
+    _check_packages,
+    _check_run_config,
+    _check_privacy,
+    _check_limits,
+    _check_gpus,
+    _check_examples,
+    _check_schedule,
+    verdicts.check_approval,
+)
+"""The checks in order: first the training's identity, last the conditions that may change with time."""

@@ -1,0 +1,236 @@
+"""Checks a rule's selectors, which say which trainings the rule is about."""
+
+from __future__ import annotations
+
+import dataclasses
+import datetime as dt
+from collections.abc import Sequence
+
+from edge_agent.policy import (
+    rules,
+)
+from edge_agent.policy.decision import Request, Use
+from edge_agent.policy.findings import Check, Finding, format_choices
+from federation.api import images, reasons
+from federation.api import policy as api
+from federation.api.text import globs
+from federation.apps import signatures
+
+_Reason = reasons.ClusterReason
+
+
+def denies(request: Request, rule: rules.Rule) -> bool:
+    """Whether a rule denies this use. An Allow rule can still have `serve: Deny`."""
+    return rule.denies or (request.use is not Use.TRAINING and rule.serves is False)
+
+
+def applies(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
+    # A Deny rule applies to what it selects by training, data set, image, app or strategy. Limits, privacy
+    # and approval select nothing, so a rule with only those denies everything, which is the safe choice for
+    # the owner.
+    if any(check(request, rule, now) is not None for check in _SELECTORS):
+        return False
+    return not rule.denies or rule.windows is None or rules.is_open(rule.windows, now)
+
+
+def binds(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
+    """Whether the protections of an Allow rule hold for a training.
+
+    A Deny rule selects more, such as its app in any image. The protections cover those trainings too, so that
+    the hub cannot avoid them with another image or a missing purpose.
+    """
+    denying = dataclasses.replace(rule, denies=True)
+    return all(
+        check(request, rule, now) is None or check(request, denying, now) is None for check in _SELECTORS
+    )
+
+
+def describe_denial(request: Request, rule: rules.Rule) -> str:
+    if rule.unusable:
+        return f"policy {rule.name} of {request.cluster} cannot be enforced: {rule.unusable}; ask its owner"
+    if not rule.denies:
+        return (
+            f"policy {rule.name} of {request.cluster} lets no model of {request.namespace}/"
+            f"{request.training} answer requests; ask its owner for `serve: Allow`"
+        )
+    stated = [
+        "trainings "
+        f"{format_choices([f'{match.namespace}/{match.name} of {match.hub}' for match in rule.trainings])}"
+        if rule.trainings is not None
+        else "",
+        "certain creators, and trainings without one" if rule.creators is not None else "",
+        f"purposes {format_choices([*rule.purposes, 'none'])}" if rule.purposes is not None else "",
+        f"data sets {format_choices(rule.datasets)}" if rule.datasets is not None else "",
+        f"images {_format_images(rule.images)}" if rule.images is not None else "",
+        f"apps with digest {format_choices(rule.digests)}" if rule.digests is not None else "",
+        f"apps signed by {format_choices(rule.signers)}" if rule.signers is not None else "",
+        f"strategies {format_choices(rule.strategies)}" if rule.strategies is not None else "",
+        f"it during {format_choices([window.text for window in rule.windows])}"
+        if rule.windows is not None
+        else "",
+    ]
+    scope = ", ".join(part for part in stated if part) or "everything"
+    return f"policy {rule.name} of {request.cluster} denies {scope}; ask its owner to change it"
+
+
+def check_training(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.trainings is None or any(
+        globs.matches(match.hub, request.hub)
+        and globs.matches(match.namespace, request.namespace)
+        and globs.matches(match.name, request.training)
+        for match in rule.trainings
+    ):
+        return None
+    allowed = format_choices([f"{match.namespace}/{match.name} of {match.hub}" for match in rule.trainings])
+    return Finding(
+        _Reason.POLICY_DENIED,
+        f"allows trainings {allowed} only, not {request.namespace}/{request.training} of {request.hub}; "
+        "ask its owner or use an allowed name",
+    )
+
+
+def check_creator(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if _selects_by(request.creator, rule.creators, request, rule):
+        return None
+    problem = f"not {request.creator}; ask its owner"
+    if not request.creator:
+        problem = "and the hub has recorded none; create the training with `hanse apply`"
+    return Finding(_Reason.POLICY_DENIED, f"allows certain creators only, {problem}")
+
+
+def check_purpose(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if _selects_by(request.purpose, rule.purposes, request, rule):
+        return None
+    return Finding(
+        _Reason.POLICY_DENIED,
+        f"allows the purposes {format_choices(rule.purposes or ())} only; check spec.purpose, or ask its "
+        "owner",
+    )
+
+
+def _selects_by(text: str, patterns: Sequence[str] | None, request: Request, rule: rules.Rule) -> bool:
+    """Whether a rule selects a training by its creator or purpose. Leaving one out lifts no denial."""
+    if patterns is None:
+        return True
+    if request.use is Use.SERVICE:  # a model has neither; the evaluation that brought it was checked
+        return not denies(request, rule)
+    if not text:
+        return denies(request, rule) and bool(patterns)
+    return any(globs.matches(pattern, text) for pattern in patterns)
+
+
+def check_dataset(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.datasets is None or request.dataset in rule.datasets:
+        return None
+    return Finding(
+        _Reason.POLICY_DENIED,
+        f"allows data sets {format_choices(rule.datasets)} only, "
+        f"not {request.dataset}; ask its owner or use an allowed one",
+    )
+
+
+def check_image(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.images is None:
+        return _check_image_beside_apps(request, rule)
+    if any(images.matches(pattern, request.image) for pattern in rule.images):
+        return None
+    return Finding(
+        _Reason.IMAGE_NOT_ALLOWED,
+        f"allows images {_format_images(rule.images)} only; ask its owner or use an allowed image",
+    )
+
+
+def _check_image_beside_apps(request: Request, rule: rules.Rule) -> Finding | None:
+    is_own = images.full_name(request.image) == images.full_name(request.own_image)
+    if denies(request, rule) or not rule.needs_own_image or is_own:
+        return None
+    proof = "signature" if rule.digests is None else "digest"
+    return Finding(
+        _Reason.IMAGE_NOT_ALLOWED,
+        f"allows apps by {proof}, and those run in the edge's own client image only, not in {request.image}; "
+        "ask its owner to name the image in the rule's images, or leave out spec.client.image",
+    )
+
+
+def check_app(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.digests is not None and request.app_digest not in rule.digests:
+        return Finding(
+            _Reason.APP_NOT_ALLOWED,
+            f"allows apps with digest {format_choices(rule.digests)} only, and this one is "
+            f"{request.app_digest or 'without a digest'}; ask its owner to review and add it",
+        )
+    if request.predictor and rule.digests is not None and not denies(request, rule):
+        return Finding(
+            _Reason.APP_NOT_ALLOWED,
+            "allows apps by digest, which covers only the predictor that the app names; "
+            "leave out spec.predictor",
+        )
+    if rule.signers is not None and (problem := _find_signature_problem(request, rule)):
+        return Finding(
+            _Reason.APP_NOT_ALLOWED,
+            f"allows apps signed by {format_choices(rule.signers)} only, and {problem}",
+        )
+    return None
+
+
+def _find_signature_problem(request: Request, rule: rules.Rule) -> str:
+    verified = verify_signatures(request, rule)
+    if denies(request, rule):  # nothing that the hub adds may lift a denial
+        return "" if any(signature.approves for signature in verified) else "this one is not"
+    if not any(map(signatures.public_keys, _list_signing_keys(request, rule).values())):
+        return f"its ConfigMap {api.SIGNING_KEYS} has no such public key; ask its owner to add it"
+    if not request.app_digest:
+        return "an app that is installed in an image has no signature; pack the app"
+    if request.predictor:
+        return "a signature covers only the predictor that the app names; leave out spec.predictor"
+    if rejecting := [signature.key for signature in verified if not signature.approves]:
+        return f"{rejecting[0]} has rejected this one; `hanse app verify` shows the review"
+    if verified or request.signatures is None:
+        return ""
+    return f"the training has no such signature of {request.app_digest}; have it signed with `hanse app sign`"
+
+
+def _list_signing_keys(request: Request, rule: rules.Rule) -> dict[str, str]:
+    entries = request.config_maps.get(api.SIGNING_KEYS, {})
+    return {name: text for name, text in entries.items() if signatures.key_name(name) in (rule.signers or ())}
+
+
+def verify_signatures(request: Request, rule: rules.Rule) -> tuple[signatures.Verified, ...]:
+    return signatures.verify(request.app_digest, request.signatures or (), _list_signing_keys(request, rule))
+
+
+def check_strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
+    if rule.strategies is not None and request.use is not Use.TRAINING:  # a model has none
+        return Finding(_Reason.STRATEGY_NOT_ALLOWED, "is about trainings") if rule.denies else None
+    if rule.strategies is None or any(
+        globs.matches(pattern, request.strategy) for pattern in rule.strategies
+    ):
+        return None
+    strategy = request.strategy or "a ServerApp of the app's own"
+    return Finding(
+        _Reason.STRATEGY_NOT_ALLOWED,
+        f"allows strategies {format_choices(rule.strategies)} only, "
+        f"not {strategy}; ask its owner or use an allowed one",
+    )
+
+
+def _format_images(patterns: Sequence[str]) -> str:
+    """Return `of registry.example` if each pattern is a whole registry or repository, otherwise
+    the patterns.
+    """
+    places = [pattern.removesuffix("/*") for pattern in patterns]
+    is_prefix = [pattern.endswith("/*") and "*" not in pattern[:-2] for pattern in patterns]
+    if is_prefix and all(is_prefix):
+        return f"of {format_choices(places)}"
+    return format_choices(patterns)
+
+
+_SELECTORS: tuple[Check, ...] = (
+    check_training,
+    check_creator,
+    check_purpose,
+    check_dataset,
+    check_image,
+    check_app,
+    check_strategy,
+)
