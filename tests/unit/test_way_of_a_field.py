@@ -55,7 +55,7 @@ def build_job(assignment: assignments.Assignment) -> list[pods.Object]:
 
 def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
     app = snapshot.App(client_pods.DIGEST)
-    return desired.assignment_of(
+    return desired.build_assignment(
         snapshot.Training("demo", "t", "u", 1, specs.spec(client=client), read_status({}), app)
     )
 

@@ -15,7 +15,7 @@ import dataclasses
 from collections.abc import Mapping
 
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.planning import desired, edge_queues, obstacles, selection, snapshot
+from coordinator.operator.planning import desired, edge_queues, obstacles, quorums, selection, snapshot
 from federation.api import reasons
 from federation.models import training_status
 
@@ -35,11 +35,11 @@ def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.
         placed_clusters=frozenset(membership.cluster for membership in placed),
         has_begun=training.has_begun,
     )
-    if plan.stage is desired.Stage.WAITING and not selection.suffices(snap, plan.members):
+    if plan.stage is desired.Stage.WAITING and not plan.quorum.can_start:
         return demand
     allowed = [membership for membership in placed if not selection.waits_for_permission(membership)]
-    available = [entry.cluster for entry in allowed if selection.is_available(snap, entry)]
-    unavailable = [entry.cluster for entry in allowed if not selection.is_available(snap, entry)]
+    available = [entry.cluster for entry in allowed if quorums.is_available(snap, entry)]
+    unavailable = [entry.cluster for entry in allowed if not quorums.is_available(snap, entry)]
     substitutes = [entry.cluster for entry in plan.members if entry.reason == selection.Reason.ABOVE_MAXIMUM]
     is_running = snap.aggregator.started and not selection.was_paused(training) and not _stood_by(snap, plan)
     demand = dataclasses.replace(
@@ -77,7 +77,7 @@ def _app_minimum(snap: snapshot.Snapshot) -> int:
 
 def _with_paused_round(demand: edge_queues.Demand, snap: snapshot.Snapshot) -> edge_queues.Demand:
     """A round resumes only with enough of the clusters that it has asked."""
-    needs, rules = selection.needs(snap), round_rules.of_spec(snap.training.spec)
+    needs, rules = quorums.find_round_needs(snap), round_rules.of_spec(snap.training.spec)
     if not needs.asked:
         return demand
     for count in range(len(needs.awaited & demand.available) + 1):

@@ -14,7 +14,15 @@ from collections.abc import Mapping
 
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.planning import deadlines, obstacles, prerequisites, retries, selection, snapshot
+from coordinator.operator.planning import (
+    deadlines,
+    obstacles,
+    prerequisites,
+    quorums,
+    retries,
+    selection,
+    snapshot,
+)
 from federation.api import reasons
 from federation.api import training as training_api
 from federation.wire import assignments
@@ -67,7 +75,6 @@ class Stop:
 class DesiredState:
     """The desired state.
 
-    ``quorum``: the result for spec.clusters.minimum, with reason and message.
     ``failure``: how the training failed, if it did.
     ``stopped``: whether it ended because spec.stop is true.
     ``obstacle``: why it makes no progress although its aggregator should run.
@@ -79,7 +86,7 @@ class DesiredState:
     assignments: Mapping[str, assignments.Assignment]
     roster: tuple[RosterMember, ...]
     rules: round_rules.RoundRules
-    quorum: tuple[bool, str, str]
+    quorum: quorums.Quorum
     failure: snapshot.Problem | None = None
     stopped: bool = False
     stop: Stop | None = None
@@ -90,6 +97,10 @@ class DesiredState:
     def aggregator_wanted(self) -> bool:
         return self.stage in ACTIVE
 
+    @functools.cached_property
+    def cluster_names(self) -> frozenset[str]:
+        return frozenset(membership.cluster for membership in self.members)
+
 
 def plan(snap: snapshot.Snapshot) -> DesiredState:
     """Return the desired state of the training.
@@ -97,9 +108,10 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     Law: planning again after the plan was applied, without other changes, gives the same plan.
     """
     memberships = selection.select(snap)
-    failure = failure_of(snap)
-    grace_ends = start_grace_ends(snap, memberships)
-    stage = _stage(snap, memberships, failure, grace_ends)
+    quorum = quorums.assess(snap, memberships)
+    failure = _find_failure(snap)
+    grace_ends = _compute_start_grace_end(snap, memberships)
+    stage = _decide_stage(snap, quorum, failure, grace_ends)
     assigns_clusters = stage in _ASSIGNING_STAGES or keeps_suspended_clients(snap, stage)
     finished = snap.aggregator.progress.finished
     succeeded = finished is not None and finished.succeeded
@@ -107,11 +119,10 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
         failure = snap.training.overdue
     if failure is not None:
         failure = retries.with_advice(snap, failure)
-    quorum = selection.quorum_reached(snap, memberships)
-    obstacle = obstacles.find(snap, memberships, has_quorum=quorum[0]) if stage in ACTIVE else None
+    obstacle = obstacles.find(snap, memberships, has_quorum=quorum.is_reached) if stage in ACTIVE else None
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
     # most clusters of a training have the same assignment
-    assignment = functools.cache(functools.partial(_assignment, snap, stage))
+    assignment = functools.cache(functools.partial(_build_stage_assignment, snap, stage))
     assigned = {
         membership.cluster: assignment(membership.is_queued, _lacks_permission(membership))
         for membership in memberships
@@ -120,21 +131,21 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     return DesiredState(
         stage=stage,
         members=memberships,
-        assignments=assigned or _assignments_for_retry(snap, memberships, failure),
-        roster=_roster(snap, stage, memberships),
+        assignments=assigned or _build_retry_assignments(snap, memberships, failure),
+        roster=_build_roster(snap, stage, memberships),
         rules=round_rules.of_spec(
-            snap.training.spec, 0 if _strategy(snap.training) is None else rounds_total(snap.training)
+            snap.training.spec, 0 if _find_strategy(snap.training) is None else count_rounds(snap.training)
         ),
         quorum=quorum,
         failure=failure,
         stopped=stage is Stage.ENDED and failure is None and not succeeded and snap.training.spec.stop,
-        stop=_stop(snap, stage),
-        recheck_at=_recheck_at(snap, memberships, timers),
+        stop=_build_stop_order(snap, stage),
+        recheck_at=_compute_recheck_time(snap, memberships, timers),
         obstacle=obstacle,
     )
 
 
-def failure_of(snap: snapshot.Snapshot) -> snapshot.Problem | None:
+def _find_failure(snap: snapshot.Snapshot) -> snapshot.Problem | None:
     """Return how the training failed, if the aggregator reported that or ended without a report.
 
     An end that was requested is not a failure.
@@ -144,11 +155,11 @@ def failure_of(snap: snapshot.Snapshot) -> snapshot.Problem | None:
     if finished is not None:
         if finished.outcome is not final_report.Outcome.FAILED:
             return None
-        return _with_tail(finished.reason, finished.message, finished.log_tail)
+        return _append_log_tail(finished.reason, finished.message, finished.log_tail)
     if aggregator.exit is not None and not snap.training.spec.suspend and not snap.training.must_stop:
         how = aggregator.exit.description.rstrip(".")
         message = f"The aggregator ended without a result: {how}. Its last log lines have the cause."
-        return _with_tail(Reason.SERVER_APP_EXITED, message, aggregator.exit.log_tail)
+        return _append_log_tail(Reason.SERVER_APP_EXITED, message, aggregator.exit.log_tail)
     return None
 
 
@@ -158,29 +169,28 @@ def may_run(training: snapshot.Training) -> bool:
     return not isinstance(app, snapshot.Problem) or app.reason != Reason.IMAGE_NOT_ALLOWED
 
 
-def start_grace_ends(snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...]) -> float | None:
+def _compute_start_grace_end(
+    snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...]
+) -> float | None:
     """Return until when to wait for accepted clusters that have not connected or answered yet."""
     if snap.limits.start_grace_seconds <= 0:
         return None
-    coming = any(
+    awaits_clusters = any(
         membership.reason == selection.Reason.NOT_CONNECTED or membership.state is selection.State.SELECTED
         for membership in memberships
     )
     placed = sum(membership.placed for membership in memberships)
     is_full = placed >= snap.training.spec.clusters.maximum
-    if not coming or (is_full and all(m.agreed for m in memberships if m.placed)):
+    if not awaits_clusters or (is_full and all(m.agreed for m in memberships if m.placed)):
         return None
     quorum = snap.training.status.condition(reasons.TrainingCondition.QUORUM_REACHED)
     enough_since = quorum.last_transition_time.timestamp() if quorum.status == "True" else snap.now
     return enough_since + snap.limits.start_grace_seconds
 
 
-_OUT = frozenset({selection.State.LEFT})
-
-
-def _stage(
+def _decide_stage(
     snap: snapshot.Snapshot,
-    memberships: tuple[selection.Membership, ...],
+    quorum: quorums.Quorum,
     failure: snapshot.Problem | None,
     grace_ends: float | None,
 ) -> Stage:
@@ -189,15 +199,15 @@ def _stage(
     if training.has_ended or failure is not None or (finished is not None and finished.succeeded):
         return Stage.ENDED
     if training.must_stop:
-        going = aggregator.started and aggregator.exit is None and finished is None
-        return Stage.STOPPING if going else Stage.ENDED
+        is_running = aggregator.started and aggregator.exit is None and finished is None
+        return Stage.STOPPING if is_running else Stage.ENDED
     if training.spec.suspend:
         return Stage.SUSPENDED
     if isinstance(training.app, snapshot.Problem):
         return Stage.NOT_ACCEPTED
-    if snap.stands_by or (aggregator.started and not selection.must_pause(snap, memberships)):
+    if snap.stands_by or (aggregator.started and not quorum.must_pause):
         return Stage.RUNNING if aggregator.progress.round > 0 else Stage.STARTING
-    if not selection.suffices(snap, memberships):
+    if not quorum.can_start:
         return Stage.WAITING
     if grace_ends is not None and snap.now < grace_ends:
         return Stage.WAITING
@@ -215,7 +225,7 @@ def keeps_suspended_clients(snap: snapshot.Snapshot, stage: Stage) -> bool:
     return stage in _HALTED_STAGES and may_have_client_state(snap)
 
 
-def _assignments_for_retry(
+def _build_retry_assignments(
     snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...], failure: snapshot.Problem | None
 ) -> dict[str, assignments.Assignment]:
     """Return the assignments with which the clients of a failed training keep their saved state."""
@@ -226,7 +236,7 @@ def _assignments_for_retry(
     clusters = {entry.name for entry in training.status.clusters if retries.has_worked(entry)}
     if fails_now:  # the last status may not show their work yet
         clusters |= {membership.cluster for membership in memberships if membership.assigned}
-    assignment = dataclasses.replace(assignment_of(training), on_hold=True, failed=True)
+    assignment = dataclasses.replace(build_assignment(training), on_hold=True, failed=True)
     return dict.fromkeys(sorted(clusters), assignment)
 
 
@@ -248,11 +258,14 @@ def is_paused(snap: snapshot.Snapshot, stage: Stage) -> bool:
 
 
 def _lacks_permission(membership: selection.Membership) -> bool:
-    """Such a cluster gets no address. Otherwise it would start a client without a slot when it agrees."""
+    """Return whether its owner has not allowed the training now.
+
+    Such a cluster gets no address of the aggregator. It would start a client without a slot when it agrees.
+    """
     return membership.state is selection.State.REFUSED or selection.waits_for_permission(membership)
 
 
-def _assignment(
+def _build_stage_assignment(
     snap: snapshot.Snapshot, stage: Stage, lacks_slot: bool, lacks_permission: bool
 ) -> assignments.Assignment:
     is_halted = stage in _HALTED_STAGES or is_paused(snap, stage)
@@ -260,20 +273,20 @@ def _assignment(
     on_hold = is_halted or lacks_slot or snap.aggregator.waits_for_quota
     ready = not on_hold and not lacks_permission and (stage in ACTIVE or stage is Stage.STOPPING)
     return dataclasses.replace(
-        assignment_of(snap.training),
+        build_assignment(snap.training),
         aggregator_address=snap.aggregator.address if ready else "",
         aggregator_server_name=snap.aggregator.server_name if ready else "",
         on_hold=on_hold,
     )
 
 
-def assignment_of(training: snapshot.Training) -> assignments.Assignment:
+def build_assignment(training: snapshot.Training) -> assignments.Assignment:
     """Return what edges are asked to do, before there is an aggregator."""
     if isinstance(training.app, snapshot.Problem):
-        training = dataclasses.replace(training, app=_last_known_app(training, training.app))
+        training = dataclasses.replace(training, app=_reconstruct_app(training, training.app))
     spec, app = training.spec, training.app
     assert isinstance(app, snapshot.App)
-    strategy = _strategy(training)
+    strategy = _find_strategy(training)
     return assignments.Assignment(
         uid=training.uid,
         namespace=training.namespace,
@@ -290,7 +303,7 @@ def assignment_of(training: snapshot.Training) -> assignments.Assignment:
         privacy=json.dumps(spec.privacy.manifest(), sort_keys=True),
         image=spec.client.image or "",
         strategy="" if strategy is None else strategy.name,
-        rounds=rounds_total(training),
+        rounds=count_rounds(training),
         limits=spec.client.resources.limits,
         requests=spec.client.resources.requests,
         maximum_restarts=spec.client.maximum_restarts,
@@ -300,16 +313,16 @@ def assignment_of(training: snapshot.Training) -> assignments.Assignment:
     )
 
 
-def _last_known_app(training: snapshot.Training, problem: snapshot.Problem) -> snapshot.App:
+def _reconstruct_app(training: snapshot.Training, problem: snapshot.Problem) -> snapshot.App:
     """Return what spec and status say of an app that the hub cannot use now. No client starts with it."""
     if (image := training.spec.app.source.image) is not None:
         return snapshot.App(client_app=image.client_app, server_app=image.server_app or "")
     return snapshot.App(training.status.app.digest if training.status.app else "", trouble=problem)
 
 
-def rounds_total(training: snapshot.Training) -> int:
+def count_rounds(training: snapshot.Training) -> int:
     """Return the number of rounds in the manifest or the app's pyproject.toml; 0 if only its code has it."""
-    if (strategy := _strategy(training)) is not None:
+    if (strategy := _find_strategy(training)) is not None:
         return strategy.rounds
     app = training.app if isinstance(training.app, snapshot.App) else snapshot.App()
     rounds = {**app.run_config, **training.spec.app.run_config}.get("num-server-rounds")
@@ -324,7 +337,7 @@ def rounds_total(training: snapshot.Training) -> int:
     return rounds if isinstance(rounds, int) and rounds > 0 else 0
 
 
-def _roster(
+def _build_roster(
     snap: snapshot.Snapshot, stage: Stage, memberships: tuple[selection.Membership, ...]
 ) -> tuple[RosterMember, ...]:
     clusters = {cluster.name: cluster for cluster in snap.clusters}
@@ -336,16 +349,16 @@ def _roster(
             member = RosterMember(
                 cluster.name, expected=True, reason=Reason.WAITING_FOR_QUOTA, message=_WAITS_FOR_A_SLOT
             )
-        elif membership.assigned or membership.state in _OUT:
+        elif membership.assigned or membership.state is selection.State.LEFT:
             report = snap.reports.get(cluster.name) if selection.has_valid_report(cluster, snap) else None
-            member = _roster_member(membership, report, stage, agent_lost=not cluster.connected)
+            member = _build_roster_member(membership, report, stage, agent_lost=not cluster.connected)
         else:
             continue
         roster.append(dataclasses.replace(member, joined_at=cluster.joined_at))
     return tuple(roster)
 
 
-def _roster_member(
+def _build_roster_member(
     membership: selection.Membership, report: snapshot.Report | None, stage: Stage, *, agent_lost: bool
 ) -> RosterMember:
     is_on_hold = membership.state is selection.State.WAITING or membership.is_overdue or membership.is_queued
@@ -371,13 +384,13 @@ _CLIENT_STARTING = "Its client is being started."
 _WAITS_FOR_A_SLOT = "The training has no slot there now."
 
 
-def _strategy(training: snapshot.Training) -> training_api.StrategySpec | None:
+def _find_strategy(training: snapshot.Training) -> training_api.StrategySpec | None:
     """Return spec.strategy; None if the app has its own ServerApp."""
     app = training.app
     return None if isinstance(app, snapshot.App) and app.server_app else training.spec.strategy
 
 
-def _stop(snap: snapshot.Snapshot, stage: Stage) -> Stop | None:
+def _build_stop_order(snap: snapshot.Snapshot, stage: Stage) -> Stop | None:
     if stage is Stage.STOPPING and snap.training.overdue is not None:
         overdue = snap.training.overdue
         # An aggregator that is stopped deletes the arrays of its journal. One that fails keeps them.
@@ -393,7 +406,7 @@ def _stop(snap: snapshot.Snapshot, stage: Stage) -> Stop | None:
     return None
 
 
-def _recheck_at(
+def _compute_recheck_time(
     snap: snapshot.Snapshot, memberships: tuple[selection.Membership, ...], timers: tuple[float | None, ...]
 ) -> float | None:
     timers = (*timers, snap.aggregator.restart_at, snap.aggregator.renew_at, deadlines.next_at(snap))
@@ -405,10 +418,10 @@ def _recheck_at(
             continue
         if membership.expected:
             moments.append(cluster.disconnected_at + snap.limits.link_grace_seconds)
-        if (overdue_at := selection.overdue_at(cluster, snap)) is not None:
+        if (overdue_at := selection.compute_pause_time(cluster, snap)) is not None:
             moments.append(overdue_at)
     return min((moment for moment in moments if moment > snap.now), default=None)
 
 
-def _with_tail(reason: str, message: str, tail: tuple[str, ...]) -> snapshot.Problem:
+def _append_log_tail(reason: str, message: str, tail: tuple[str, ...]) -> snapshot.Problem:
     return snapshot.Problem(reason, "\n".join((message, *tail)) if tail else message)

@@ -1,26 +1,18 @@
-"""Decides which clusters take part in a training, and whether they suffice. Pure.
+"""Decides which clusters take part in a training. `quorums` decides whether they are enough. Pure.
 
 Each cluster that does not take part has one reason: the checks have an order, and the first finding is used,
 as in cert-manager's policies.
-
-A running training pauses when too many clusters are on hold: their owners' policies make them wait, or they
-are disconnected for so long that the aggregator is about to give them up. It also pauses when too few are
-left after an edit, an expulsion or a leave, as it would wait before its start. Refusing clusters do not pause
-it, except for `PASSING_CAUSES`. It needs spec.clusters.minimum clusters and, of the clusters that a round
-asked, as many as that round needs.
 """
 
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Sequence
 
-from coordinator.aggregator import final_report, hub_messages
-from coordinator.aggregator.rounds import round_rules
+from coordinator.aggregator import hub_messages
 from coordinator.operator.planning import retries, snapshot
 from federation.api import meta, reasons
 from federation.api import training as training_api
-from federation.models import training_status
 from federation.wire.capabilities import Capability
 
 State = reasons.ClusterState
@@ -32,12 +24,16 @@ AGREED = frozenset({"PREPARING", "RUNNING"})
 
 _TOOK_PART = AGREED | {"STOPPED"}
 
-PASSING_CAUSES = frozenset({Reason.DATASET_UNAVAILABLE, Reason.HALTED})
+TRANSIENT_REFUSALS = frozenset({Reason.DATASET_UNAVAILABLE, Reason.HALTED})
 """Refusals that an owner usually ends soon. A started training waits for such an edge as for a lost link: it
 pauses if it needs the edge, and otherwise its round waits for the link's grace period.
 """
 
-PERMISSION_WAITS = PASSING_CAUSES | {Reason.APPROVAL_NEEDED, Reason.OUTSIDE_SCHEDULE, Reason.LIMIT_EXCEEDED}
+PERMISSION_WAITS = TRANSIENT_REFUSALS | {
+    Reason.APPROVAL_NEEDED,
+    Reason.OUTSIDE_SCHEDULE,
+    Reason.LIMIT_EXCEEDED,
+}
 """The reasons for which an edge waits without a client, so that the training needs none of its slots."""
 
 
@@ -60,8 +56,8 @@ class Membership:
     placed: it has one of the training's slots.
     agreed: its policy has allowed the training.
     expected: the aggregator should wait for it.
-    is_overdue: it is disconnected or away for a passing cause, and
-        the training pauses now if it needs the cluster. See `overdue_at`.
+    is_overdue: it is disconnected or has a transient refusal, so the training pauses now if it needs the
+        cluster. See `compute_pause_time`.
     """
 
     cluster: str
@@ -83,7 +79,7 @@ class Membership:
 Check = Callable[[snapshot.Training, snapshot.Cluster], Finding | None]
 
 
-def labels_do_not_match(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_labels(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     selector = training.spec.clusters.selector
     if selector.matches(cluster.labels):
         return None
@@ -95,7 +91,7 @@ def labels_do_not_match(training: snapshot.Training, cluster: snapshot.Cluster) 
     )
 
 
-def expelled(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_not_expelled(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if cluster.acceptance != "Expelled":
         return None
     return Finding(
@@ -105,14 +101,13 @@ def expelled(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding 
     )
 
 
-def left(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_not_left(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if not cluster.left:
         return None
     return Finding(State.LEFT, Reason.CLUSTER_LEFT, snapshot.left_message(cluster.name))
 
 
-def not_accepted(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    """The hub's operator has not decided about the cluster yet."""
+def check_accepted(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if cluster.acceptance == "Accepted":
         return None
     return Finding(
@@ -123,13 +118,13 @@ def not_accepted(training: snapshot.Training, cluster: snapshot.Cluster) -> Find
     )
 
 
-def not_connected(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_connected(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if cluster.connected:
         return None
-    return Finding(State.EXCLUDED, Reason.NOT_CONNECTED, _not_connected_message(cluster.name))
+    return Finding(State.EXCLUDED, Reason.NOT_CONNECTED, _describe_not_connected(cluster.name))
 
 
-def agent_too_old(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_agent_capabilities(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     brings_packages = isinstance(training.app, snapshot.App) and training.app.packages
     is_like_script = isinstance(training.app, snapshot.App) and training.app.has_scripts_or_data_at
     chooses_scripts = isinstance(training.app, snapshot.App) and training.app.chooses_scripts
@@ -145,7 +140,7 @@ def agent_too_old(training: snapshot.Training, cluster: snapshot.Cluster) -> Fin
     return None
 
 
-def dataset_not_offered(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
+def check_dataset_offered(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
     if training.spec.dataset in cluster.offered:
         return None
     offers = f"it offers {', '.join(sorted(cluster.offered))}" if cluster.offered else "it offers none"
@@ -158,24 +153,24 @@ def dataset_not_offered(training: snapshot.Training, cluster: snapshot.Cluster) 
 
 
 CHECKS: tuple[Check, ...] = (
-    labels_do_not_match,
-    expelled,
-    left,
-    not_accepted,
-    not_connected,
-    dataset_not_offered,
-    agent_too_old,
+    check_labels,
+    check_not_expelled,
+    check_not_left,
+    check_accepted,
+    check_connected,
+    check_dataset_offered,
+    check_agent_capabilities,
 )
-"""The order of the checks: first what the training's author decided, then the operators' decisions, then the
-current state.
+"""The order of the checks: first what the training's author decided, then the decisions of the hub's
+administrator and the owner, then the current state.
 """
 
 CHECKS_WITH_ASSIGNMENT: tuple[Check, ...] = (
-    labels_do_not_match,
-    expelled,
-    left,
-    not_accepted,
-    agent_too_old,
+    check_labels,
+    check_not_expelled,
+    check_not_left,
+    check_accepted,
+    check_agent_capabilities,
 )
 """The checks that a cluster with an assignment can still fail. The training waits for a lost connection, and
 the cluster reports problems with its data set itself.
@@ -203,15 +198,15 @@ def select(snap: snapshot.Snapshot) -> tuple[Membership, ...]:
         has_worked = bool(snap.training.cluster_status(cluster.name).round)
         had_slot = cluster.name in before or (has_worked and _lacked_a_slot(cluster.name, snap))
         checks = CHECKS_WITH_ASSIGNMENT if cluster.name in assigned_names else CHECKS
-        finding = first_finding(checks, snap.training, cluster)
+        finding = _run_checks(checks, snap.training, cluster)
         if finding is not None:
             memberships[cluster.name] = Membership(
                 cluster.name, finding.state, finding.reason, finding.message
             )
             continue
-        membership = _membership(cluster, snap)
+        membership = _derive_membership(cluster, snap)
         if membership.placed and cluster.wait is not None:
-            membership = _queued(cluster.name, cluster.wait)
+            membership = _make_queued(cluster.name, cluster.wait)
         if membership.placed:
             # In a started training, a disconnected cluster keeps its slot and its client's state.
             is_replaceable = (
@@ -222,11 +217,11 @@ def select(snap: snapshot.Snapshot) -> tuple[Membership, ...]:
             memberships[cluster.name] = membership
     maximum = snap.training.spec.clusters.maximum
     for place, (_, _, name, membership) in enumerate(sorted(candidates, key=lambda entry: entry[:3])):
-        memberships[name] = membership if place < maximum else _without_slot(membership, maximum)
+        memberships[name] = membership if place < maximum else _make_above_maximum(membership, maximum)
     return tuple(memberships[name] for name in sorted(memberships))
 
 
-def _queued(name: str, wait: snapshot.SlotWait) -> Membership:
+def _make_queued(name: str, wait: snapshot.SlotWait) -> Membership:
     return Membership(name, State.EXCLUDED, Reason.TOO_MANY_TRAININGS, wait.message, assigned=wait.is_asked)
 
 
@@ -234,7 +229,7 @@ def waits_for_permission(membership: Membership) -> bool:
     return membership.state is State.WAITING and membership.reason in PERMISSION_WAITS
 
 
-def first_finding(
+def _run_checks(
     checks: Sequence[Check], training: snapshot.Training, cluster: snapshot.Cluster
 ) -> Finding | None:
     return next((finding for check in checks if (finding := check(training, cluster))), None)
@@ -265,7 +260,7 @@ def has_valid_report(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> bool
     return cluster.connected or snap.now - lost_since < snap.limits.link_grace_seconds
 
 
-def overdue_at(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> float | None:
+def compute_pause_time(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> float | None:
     """Return when a training pauses that needs this disconnected cluster; None if it fails instead.
 
     The aggregator gives a cluster up at the end of the link's grace period or at the round's deadline, so
@@ -328,14 +323,14 @@ def _lacked_a_slot(name: str, snap: snapshot.Snapshot) -> bool:
     return snap.training.has_begun and previous.reason == Reason.TOO_MANY_TRAININGS
 
 
-def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membership:
+def _derive_membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membership:
     """Return the state of a cluster that passed the checks: from its own report, then from the
     aggregator's.
     """
     name = cluster.name
     report = snap.reports.get(name)
-    if report is not None and _is_away_for_a_while(name, report, snap):
-        membership = _with_slot(name, State.WAITING, report.reason, report.message, agreed=False)
+    if report is not None and _has_transient_refusal(name, report, snap):
+        membership = _make_placed(name, State.WAITING, report.reason, report.message, agreed=False)
         return dataclasses.replace(membership, is_overdue=True)
     if report is not None and report.state in ("REFUSED", "FAILED"):
         refused = report.state == "REFUSED"
@@ -350,40 +345,42 @@ def _membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Membershi
     if _refused_before(name, snap):
         return Membership(name, previous.state, previous.reason or "", previous.message or "", assigned=True)
     if cluster.lacks_ca:  # an owner may need days, and a lost cluster would end the training after minutes
-        return _with_slot(name, State.WAITING, Reason.CA_REPLACED, _LACKS_CA, agreed=False, expected=False)
+        return _make_placed(name, State.WAITING, Reason.CA_REPLACED, _LACKS_CA, agreed=False, expected=False)
     # The clients of a paused training end, so what its ending aggregator reports about them is not a loss.
     progress = None if was_paused(snap.training) else snap.aggregator.progress.clusters.get(name)
     # A restarted aggregator does not know the client's state yet, but the previous one did.
     client = None if progress is None else progress.state or previous.state
     if not cluster.connected and client in CLIENT_CONNECTED:
         # Agent and client have separate connections, so a client that answers takes part.
-        return _with_slot(name, State(client), Reason.LINK_LOST, _AGENT_DISCONNECTED)
+        return _make_placed(name, State(client), Reason.LINK_LOST, _AGENT_DISCONNECTED)
     if not cluster.connected:
-        return _lost(cluster, snap, agreed=report is not None and report.state in AGREED)
-    if progress is not None and progress.state and (crash := _crash(report, progress, previous)):
-        return _with_slot(name, State.LOST, crash.reason, crash.message)
+        return _make_lost(cluster, snap, agreed=report is not None and report.state in AGREED)
+    if progress is not None and progress.state and (crash := _find_crash(report, progress, previous)):
+        return _make_placed(name, State.LOST, crash.reason, crash.message)
     # A client that its aggregator has ended is STOPPED slightly before the hub receives the training's end.
     if progress is not None and progress.state and report is not None and report.state in _TOOK_PART:
         # Expect it even if the aggregator reports a failed client, because the edge may restart it.
-        return _with_slot(name, _state(progress.state), progress.reason, progress.message)
+        return _make_placed(name, _parse_state(progress.state), progress.reason, progress.message)
     if report is None or report.state in ("UNSPECIFIED", "STOPPED"):
-        return _with_slot(name, State.SELECTED, "", "The hub has asked its agent to take part.", agreed=False)
+        return _make_placed(
+            name, State.SELECTED, "", "The hub has asked its agent to take part.", agreed=False
+        )
     if report.state == "WAITING":
         # A claim is not bound in the first second of a pod, and the client of a drained node waits for
         # another node.
         expected = report.reason in reasons.CLIENT_HELD
         message = report.message or _DEFAULT_WAITING_MESSAGE
-        return _with_slot(name, State.WAITING, report.reason, message, agreed=False, expected=expected)
+        return _make_placed(name, State.WAITING, report.reason, message, agreed=False, expected=expected)
     message = (
         report.message or "Its policy allows the training; app and credentials are being prepared there."
     )
-    return _with_slot(name, State.PREPARING, report.reason, message)
+    return _make_placed(name, State.PREPARING, report.reason, message)
 
 
-def _is_away_for_a_while(name: str, report: snapshot.Report, snap: snapshot.Snapshot) -> bool:
-    """Return whether a cluster of a started training has stopped for one of `PASSING_CAUSES`."""
+def _has_transient_refusal(name: str, report: snapshot.Report, snap: snapshot.Snapshot) -> bool:
+    """Return whether a cluster of a started training has stopped for one of `TRANSIENT_REFUSALS`."""
     training = snap.training
-    if report.state not in ("REFUSED", "WAITING") or report.reason not in PASSING_CAUSES:
+    if report.state not in ("REFUSED", "WAITING") or report.reason not in TRANSIENT_REFUSALS:
         return False
     previous = training.cluster_status(name)
     client = snap.aggregator.progress.clusters.get(name)
@@ -398,7 +395,7 @@ def _is_away_for_a_while(name: str, report: snapshot.Report, snap: snapshot.Snap
     return (has_worked or withdraws) and training.evaluates is None
 
 
-def _crash(
+def _find_crash(
     report: snapshot.Report | None,
     progress: hub_messages.ClusterProgress,
     previous: training_api.ClusterStatus,
@@ -427,18 +424,18 @@ _CRASHES = frozenset(
 )
 
 
-def _lost(cluster: snapshot.Cluster, snap: snapshot.Snapshot, *, agreed: bool) -> Membership:
-    due_at = overdue_at(cluster, snap)
+def _make_lost(cluster: snapshot.Cluster, snap: snapshot.Snapshot, *, agreed: bool) -> Membership:
+    due_at = compute_pause_time(cluster, snap)
     is_overdue = due_at is not None and snap.now >= due_at
     reason, message = Reason.LINK_LOST, _STAYS_AWAY if is_overdue else _LINK_BROKE
     if cluster.was_evicted:
         reason, message = Reason.AGENT_EVICTED, snapshot.EVICTED_MESSAGE
     expected = has_valid_report(cluster, snap) or _client_may_reconnect(cluster, snap)
-    membership = _with_slot(cluster.name, State.LOST, reason, message, agreed=agreed, expected=expected)
+    membership = _make_placed(cluster.name, State.LOST, reason, message, agreed=agreed, expected=expected)
     return dataclasses.replace(membership, is_overdue=is_overdue)
 
 
-def _with_slot(
+def _make_placed(
     name: str, state: State, reason: str, message: str, *, agreed: bool = True, expected: bool = True
 ) -> Membership:
     return Membership(
@@ -461,21 +458,21 @@ _DEFAULT_FAILED_MESSAGE = "Its client could not be started; its owner finds the 
 _DEFAULT_WAITING_MESSAGE = "It cannot take part now; ask its owner when it can."
 
 
-def _state(text: str) -> State:
+def _parse_state(text: str) -> State:
     try:
         return State(text)
     except ValueError:
         return State.PREPARING
 
 
-def _not_connected_message(name: str) -> str:
+def _describe_not_connected(name: str) -> str:
     return (
         f"Its agent is not connected to the hub; start the agent of {name}, or check that it can reach "
         "the hub."
     )
 
 
-def _without_slot(membership: Membership, maximum: int) -> Membership:
+def _make_above_maximum(membership: Membership, maximum: int) -> Membership:
     """Return the state of a cluster without a free slot. For a disconnected cluster, the disconnection is
     reported.
     """
@@ -484,7 +481,7 @@ def _without_slot(membership: Membership, maximum: int) -> Membership:
             membership.cluster,
             State.EXCLUDED,
             Reason.NOT_CONNECTED,
-            _not_connected_message(membership.cluster),
+            _describe_not_connected(membership.cluster),
         )
     return Membership(
         membership.cluster,
@@ -493,233 +490,3 @@ def _without_slot(membership: Membership, maximum: int) -> Membership:
         f"{maximum} clusters take part, the most that spec.clusters.maximum allows; raise it to let "
         "this one in.",
     )
-
-
-_TEMPORARY_REASONS = frozenset({Reason.NOT_CONNECTED, Reason.NOT_ACCEPTED, Reason.TOO_MANY_TRAININGS})
-
-
-RESUME_NOTE = "The round resumes when they are back. "
-
-
-def _resume_note(snap: snapshot.Snapshot) -> str:
-    """Return what may still change while clusters are missing; empty once the aggregator has ended."""
-    return "" if snap.aggregator.progress.finished else RESUME_NOTE
-
-
-def quorum_reached(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> tuple[bool, str, str]:
-    """Return whether enough clusters take part, with reason and message."""
-    minimum = snap.training.spec.clusters.minimum
-    placed = [membership for membership in memberships if membership.placed]
-    agreed = [membership for membership in placed if membership.agreed and membership.state is not State.LOST]
-    if len(placed) >= minimum and (missed := _needed_by_round(snap, memberships)):
-        return False, reasons.TrainingReason.WAITING_FOR_CLUSTERS, (
-            f"The current round needs more replies; waiting for {_names(missed)}. See their entries below, "
-            "or lower spec.round.minimumFraction or spec.clusters.minimum."
-        )  # fmt: skip
-    if len(agreed) >= minimum:
-        return True, reasons.TrainingReason.ENOUGH_CLUSTERS, (
-            f"{len(agreed)} of {len(placed)} selected clusters take part, {minimum} needed."
-        )  # fmt: skip
-    if snap.aggregator.started and not must_pause(snap, memberships):
-        queued = [
-            membership.cluster for membership in placed if membership.reason == Reason.WAITING_FOR_QUOTA
-        ]
-        if len(agreed) + len(queued) >= minimum:
-            return False, reasons.TrainingReason.WAITING_FOR_QUOTA, (
-                f"{len(agreed)} of {minimum} needed clusters take part; waiting for quota at "
-                f"{_names(queued)}. The training continues by itself. See their entries below."
-            )  # fmt: skip
-        unavailable = [
-            membership.cluster
-            for membership in memberships
-            if (membership.assigned or membership.state is State.LEFT) and membership not in agreed
-        ]
-        missing = f"; missing: {_names(unavailable)}" if unavailable else ""
-        message = (
-            f"{len(agreed)} of {minimum} needed clusters take part{missing}. "
-            f"{_resume_note(snap)}"
-            "See their entries below."
-        )
-        return False, reasons.TrainingReason.QUORUM_LOST, message
-    if not memberships and snap.training.spec.clusters.selector == meta.LabelSelector():
-        return False, reasons.TrainingReason.NO_CLUSTER_SELECTED, (
-            f"The federation has no cluster, {minimum} needed. Invite one with `hanse token create`."
-        )  # fmt: skip
-    selected = [membership for membership in memberships if membership.reason != Reason.NOT_SELECTED]
-    if not selected:
-        return False, reasons.TrainingReason.NO_CLUSTER_SELECTED, (
-            f"No cluster of the federation matches the selector, {minimum} needed. Let clusters join with "
-            "`hanse join`, or widen spec.clusters.selector."
-        )  # fmt: skip
-    available_count = sum(is_available(snap, membership) for membership in placed)
-    if available_count >= minimum:
-        waiting = [membership.cluster for membership in placed if not membership.agreed]
-        return False, reasons.TrainingReason.WAITING_FOR_CLUSTERS, (
-            f"{len(agreed)} of {minimum} needed clusters have agreed; waiting for the answer of "
-            f"{_names(waiting)}."
-        )  # fmt: skip
-    if all(membership.reason == Reason.DATASET_NOT_OFFERED for membership in selected):
-        return False, reasons.TrainingReason.NO_SUCH_DATASET, (
-            f"No cluster offers the data set {snap.training.spec.dataset}; correct spec.dataset, or ask an "
-            "owner to declare an EdgeDataset of this name."
-        )  # fmt: skip
-    absent = [
-        membership
-        for membership in selected
-        if membership.reason in _TEMPORARY_REASONS
-        or (membership.placed and not is_available(snap, membership))
-    ]
-    out = ", ".join(
-        f"{membership.cluster} {membership.reason}" for membership in selected if not membership.placed
-    )
-    if available_count + len(absent) >= minimum:
-        return False, reasons.TrainingReason.WAITING_FOR_CLUSTERS, (
-            f"{available_count} of {minimum} needed clusters can take part now; waiting for "
-            f"{_names([membership.cluster for membership in absent])}. {_queue_note(absent)}"
-        )  # fmt: skip
-    count = f"{len(placed)} of {minimum} needed clusters can take part"
-    if len(placed) == len(memberships):  # then no step in an entry adds a cluster
-        message = f"{count}. Let more clusters join, or lower spec.clusters.minimum."
-    else:
-        message = (
-            f"{count}{f' ({out})' if out else ''}. Let more clusters join, follow the next steps in the "
-            "entries below, or lower spec.clusters.minimum."
-        )
-    return False, reasons.TrainingReason.QUORUM_NOT_REACHED, message
-
-
-def _queue_note(absent: Sequence[Membership]) -> str:
-    """Return what the training waits behind, if it waits only in queues."""
-    if any(membership.reason != Reason.TOO_MANY_TRAININGS for membership in absent):
-        return "See their entries below."
-    if len(absent) == 1:
-        return absent[0].message
-    return "The training is in their queues; their entries below say what it waits behind."
-
-
-def suffices(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
-    """Return whether there would be enough clusters if the aggregator started now."""
-    available_count = sum(is_available(snap, membership) for membership in memberships)
-    return available_count >= snap.training.spec.clusters.minimum and not _needed_by_round(snap, memberships)
-
-
-def must_pause(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
-    """Return whether a running training has to pause, because too many clusters wait for a schedule, an
-    approval or the data, or are overdue.
-    """
-    if _is_over(snap):
-        return False
-    if was_paused(snap.training):  # an aggregator that is still ending is no reason to continue
-        return not suffices(snap, memberships)
-    placed = [membership for membership in memberships if membership.placed or membership.is_queued]
-    expected_count = sum(map(_is_counted_on, placed))
-    below = expected_count < snap.training.spec.clusters.minimum <= len(placed)
-    if below and any(map(_is_on_hold, placed)):
-        return True
-    return _has_too_few_left(snap, memberships) or bool(_needed_by_round(snap, memberships))
-
-
-def _has_too_few_left(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
-    """Return whether a decision of a user leaves too few clusters: an edit, an expulsion or a leave.
-
-    Clusters that refuse or fail are the aggregator's matter, which names them in the training's failure.
-    """
-    training, minimum = snap.training, snap.training.spec.clusters.minimum
-    if training.evaluates is not None or sum(membership.placed for membership in memberships) >= minimum:
-        return False  # a model service does not wait for an evaluation without end
-    assigned = {membership.cluster for membership in memberships if membership.assigned}
-    return training.is_edited or len(assigned) < minimum or not training.placed_before() <= assigned
-
-
-def _is_over(snap: snapshot.Snapshot) -> bool:
-    """Return whether the aggregator has ended, except for a pause."""
-    finished = snap.aggregator.progress.finished
-    return snap.aggregator.exit is not None or (
-        finished is not None and finished.outcome is not final_report.Outcome.PAUSED
-    )
-
-
-def is_available(snap: snapshot.Snapshot, membership: Membership) -> bool:
-    """Return whether the cluster would take part: it is not lost, and waits for nothing else."""
-    if not (membership.placed and _is_counted_on(membership)) or membership.state is State.WAITING:
-        return False
-    # A running training tolerates a lost connection. A waiting one does not start for a disconnected cluster,
-    # which may have to wait again when it reconnects.
-    status = snap.training.status
-    waits = status.phase == reasons.TrainingPhase.WAITING and not training_status.is_blocked(status)
-    return not (waits and membership.state is State.LOST)
-
-
-def _is_counted_on(membership: Membership) -> bool:
-    return membership.expected and not membership.is_overdue
-
-
-def _is_on_hold(membership: Membership) -> bool:
-    waits_for_owner = membership.state is State.WAITING and not membership.expected
-    return membership.is_queued or (membership.placed and (waits_for_owner or membership.is_overdue))
-
-
-def needs(snap: snapshot.Snapshot) -> hub_messages.Needs:
-    """Return the clusters whose replies the current round needs. An aggregator that is resuming has not
-    reached the round yet, and one that has ended reports nothing. Then the last status is used.
-    """
-    progress = snap.aggregator.progress
-    if (
-        progress.phase not in _BEFORE_A_ROUND
-        or progress.reason == reasons.TrainingReason.APP_WAITS_FOR_CLUSTERS
-    ):
-        return progress.needs
-    counters = snap.training.status.round or training_api.RoundStatus()
-    return hub_messages.Needs(counters.asked or 0, counters.reported or 0, frozenset(counters.awaited or ()))
-
-
-_BEFORE_A_ROUND = frozenset({"", "WaitingForClients"})
-
-
-def _needed_by_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> list[str]:
-    """Return the clusters that the current round lacks because they are on hold; empty if the round can
-    continue.
-
-    Other clusters cannot replace them, because they were not asked in this round.
-    """
-    round_needs = needs(snap)
-    if not round_needs.asked or _is_over(snap):
-        return []
-    rules = round_rules.of_spec(snap.training.spec)
-
-    def can_finish(clusters: set[str]) -> bool:
-        tally = round_rules.Tally(round_needs.asked, round_needs.reported, pending=len(clusters))
-        return round_rules.check(tally, rules, rules) is None
-
-    awaited = {
-        entry.cluster: entry
-        for entry in memberships
-        if (entry.placed or entry.is_queued) and entry.cluster in round_needs.awaited
-    }
-    available = {name for name, entry in awaited.items() if is_available(snap, entry)}
-    if was_paused(snap.training):
-        # Even if these clusters have changed since, a round that starts without them fails.
-        return [] if can_finish(available) else sorted(round_needs.awaited - available)
-    if snap.aggregator.started:
-        available = {name for name, entry in awaited.items() if _is_counted_on(entry)}
-    withdrawn = _withdrawn(snap, memberships, round_needs.awaited)
-    may_return = awaited.keys() | withdrawn
-    lacks = not can_finish(available) and can_finish(may_return)
-    return (
-        sorted(may_return - available)
-        if lacks and (withdrawn or any(map(_is_on_hold, awaited.values())))
-        else []
-    )
-
-
-def _withdrawn(
-    snap: snapshot.Snapshot, memberships: tuple[Membership, ...], names: Collection[str]
-) -> set[str]:
-    """Return those of these clusters that a user has taken from the training, and may give back."""
-    if snap.training.evaluates is not None:
-        return set()
-    return set(names) - {membership.cluster for membership in memberships if membership.assigned}
-
-
-def _names(names: Collection[str]) -> str:
-    return ", ".join(sorted(names)) or "none"

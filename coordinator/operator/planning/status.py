@@ -14,6 +14,7 @@ from coordinator.operator.planning import (
     obstacles,
     older_aggregators,
     prerequisites,
+    quorums,
     retries,
     runs,
     selection,
@@ -178,12 +179,12 @@ def _figures(snap: snapshot.Snapshot) -> Status:
 
 def _round(snap: snapshot.Snapshot) -> training_api.RoundStatus | None:
     before, current = snap.training.status.round, snap.aggregator.progress
-    total = current.rounds_total or desired.rounds_total(snap.training) or (before.total if before else None)
+    total = current.rounds_total or desired.count_rounds(snap.training) or (before.total if before else None)
     if total and total < current.round:  # an app with its own loop runs more rounds than its config states
         total = None
     if not total and not current.round:
         return None
-    needs, median = selection.needs(snap), hub_messages.median_round_seconds(current)
+    needs, median = quorums.find_round_needs(snap), hub_messages.median_round_seconds(current)
     began_at = current.round_started_at
     return training_api.RoundStatus(
         current=current.round,
@@ -248,7 +249,7 @@ def phase(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Phase:
     if snap.aggregator.started and plan.stage is not desired.Stage.WAITING:
         enough = sum(membership.placed for membership in plan.members) >= snap.training.spec.clusters.minimum
     else:
-        enough = selection.suffices(snap, plan.members)
+        enough = plan.quorum.can_start
     return Phase.PREPARING if enough else Phase.WAITING
 
 
@@ -429,11 +430,11 @@ def _quorum(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[bool, 
     if plan.stage is desired.Stage.ENDED and not snap.aggregator.progress.clusters and previous.type:
         is_reached, reason, message = previous.status == "True", previous.reason, previous.message
     else:
-        is_reached, reason, message = plan.quorum
+        is_reached, reason, message = plan.quorum.is_reached, plan.quorum.reason, plan.quorum.message
     if plan.stage is desired.Stage.ENDED and reason == Reason.WAITING_FOR_CLUSTERS:
         message = "Too few clusters took part when the training ended."
     elif plan.stage is desired.Stage.ENDED:
-        message = message.replace(selection.RESUME_NOTE, "")  # of the condition before the end
+        message = message.replace(quorums.RESUME_NOTE, "")  # of the condition before the end
     return is_reached, reason, message
 
 
@@ -505,11 +506,11 @@ def _running(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[str, 
 
 def _quota_wait(snap: snapshot.Snapshot, plan: desired.DesiredState) -> str:
     """Return who keeps the training waiting for quota; empty if nobody does."""
-    waiting, (_, reason, message) = snap.aggregator.waiting, plan.quorum
+    waiting, quorum = snap.aggregator.waiting, plan.quorum
     if waiting is not None and snap.aggregator.waits_for_quota:
         return f"The aggregator is not running. {waiting.message}"
     is_aggregator_running = waiting is None and snap.aggregator.recovering is None
-    return message if reason == Reason.WAITING_FOR_QUOTA and is_aggregator_running else ""
+    return quorum.message if quorum.reason == Reason.WAITING_FOR_QUOTA and is_aggregator_running else ""
 
 
 _WITHOUT_A_GUEST = (

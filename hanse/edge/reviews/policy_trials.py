@@ -118,7 +118,7 @@ def _trial(session: Session, place: Path, settings: Sequence[str], signature_pat
         ),
     )
     files = app_reviews.of_archive(packed, digest) if packed else None
-    return _Trial(desired.assignment_of(planned), lock, app, files)
+    return _Trial(desired.build_assignment(planned), lock, app, files)
 
 
 def _from_files(session: Session, paths: Sequence[Path], namespace: str) -> _Edge:

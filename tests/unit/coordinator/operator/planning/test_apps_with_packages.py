@@ -33,5 +33,5 @@ def test_an_edge_that_would_ignore_scripts_or_the_path_of_the_data_is_told_to_up
 
 
 def test_a_restarted_agent_still_knows_the_packages() -> None:
-    received = assignments.from_wire(assignments.to_wire(desired.assignment_of(TRAINING)))
+    received = assignments.from_wire(assignments.to_wire(desired.build_assignment(TRAINING)))
     assert assignments.from_text(assignments.to_text("hub", received))[1].packages == PACKAGES

@@ -25,7 +25,7 @@ def test_an_older_edge_has_no_assignment(reports: dict[str, Any]) -> None:
 
 
 def test_a_restarted_agent_still_knows_that_it_is_confidential() -> None:
-    received = assignments.from_wire(assignments.to_wire(desired.assignment_of(TRAINING)))
+    received = assignments.from_wire(assignments.to_wire(desired.build_assignment(TRAINING)))
     assert assignments.from_text(assignments.to_text("hub", received))[1].confidential
 
 

@@ -11,4 +11,4 @@ def test_an_app_that_others_can_replace_has_no_creator(pinned: dict[str, str], c
     metadata = {"name": "a", "uid": "1", "annotations": {"hanse.dev/creator": "ada"}}
     spec = {"app": {"source": {"configMap": {"name": "app"}}, **pinned}, "dataset": "tides"}
     training = snapshot.training_of({"metadata": metadata, "spec": spec}, scene.APP)
-    assert desired.assignment_of(training).creator == creator
+    assert desired.build_assignment(training).creator == creator

@@ -221,11 +221,11 @@ def test_rounds_of_a_declared_strategy_are_among_the_rules() -> None:
 def test_rounds_of_the_apps_pyproject_are_stated_also_when_its_source_is_gone() -> None:
     app = dataclasses.replace(scene.APP, server_app="app:server", run_config={"num-server-rounds": 7})
     training = scene.training(spec={"app": {"runConfig": {}}}, app=app)
-    assert desired.assignment_of(training).rounds == 7
-    assert desired.assignment_of(scene.training(app=app)).rounds == 20
+    assert desired.build_assignment(training).rounds == 7
+    assert desired.build_assignment(scene.training(app=app)).rounds == 20
     gone = dataclasses.replace(scene.APP, trouble=snapshot.Problem("AppNotFound", "It is gone."))
     running = dataclasses.replace(training, app=gone, status=read_status({"round": {"total": 7}}))
-    assert desired.assignment_of(running).rounds == 7
+    assert desired.build_assignment(running).rounds == 7
 
 
 def test_rounds_of_an_apps_own_server_app_are_no_rule() -> None:
@@ -330,7 +330,8 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
 @pytest.mark.parametrize(("changes", "want"), QUORUM.values(), ids=QUORUM.keys())
 def test_quorum_sentence(changes: dict[str, Any], want: str) -> None:
     """The condition contains the number of clusters, the missing ones and the next step."""
-    met, reason, message = desired.plan(scene.snap(**changes)).quorum
+    quorum = desired.plan(scene.snap(**changes)).quorum
+    met, reason, message = quorum.is_reached, quorum.reason, quorum.message
     assert f"{met} {reason}: {message}" == want
 
 

@@ -81,7 +81,7 @@ def decided(*, rules=(RULE,), options="", client_app="", **changes):
     )
     keys = {path.name: path.read_text() for path in pathlib.Path().glob("*.pub")}
     request = decision.read_request(
-        assignments.from_wire(assignments.to_wire(desired.assignment_of(planned))),
+        assignments.from_wire(assignments.to_wire(desired.build_assignment(planned))),
         hub="hub",
         cluster="zurich",
         own_image="client:1",
