@@ -60,6 +60,7 @@ class Hub:
     clusters: edge_clusters.EdgeClusters
     aggregators: links.AggregatorLinks
     controller: controller.Controller
+    restart_aggregators: Callable[[str], Awaitable[None]]
     use: Callable[[ca_rotation.Keyring], Awaitable[None]]
     now: Callable[[], datetime]
 
@@ -169,7 +170,7 @@ class Rotator:
         """End what the old key can have gained. Nobody joins meanwhile."""
         hub = self._hub
         # An aggregator trusts the old CA until it ends. The next one resumes from its journal.
-        await hub.controller.end_aggregators("the hub's CA was replaced")
+        await hub.restart_aggregators("the hub's CA was replaced")
         # Whoever posed as the hub may have collected tokens, and their lines have the old hash anyway.
         await hub.tokens.delete_all()
         for edge_cluster in (await hub.store.list(edge_clusters.KIND)).items:
@@ -180,7 +181,7 @@ class Rotator:
         if keyring.phase not in (Phase.PUBLISHED, Phase.SIGNING):
             return []
         hub, now = self._hub, self._hub.now()
-        cached = hub.controller.cached(edge_clusters.KIND)
+        cached = hub.controller.list_cached(edge_clusters.KIND)
         behind = [holder for entry in cached if (holder := certificate_records.holder(entry, keyring, now))]
         behind += self._aggregators_behind(keyring)
         if not behind and keyring.phase is Phase.SIGNING:

@@ -179,7 +179,7 @@ class Replica:
             services = self._services = self._model_services(api)
             leader = server.Coordinator(self._settings, parts=await self._gather(api, services))
             services.use(leader.agents)
-            services.report_use_to(leader.controller.models_in_use)
+            services.report_use_to(leader.models_in_use)
             try:
                 endpoints = await leader.start()
                 if self._router is not None:

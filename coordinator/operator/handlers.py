@@ -1,8 +1,11 @@
 """kopf's handlers. They add no finalizer, annotation or Event to users' objects.
 
-A handler decides nothing. It passes the change to `controllers.informer`, which runs kopf and fills `memo`.
-`controllers.controller` then compares what should run with what does, so a lost or repeated event is
-harmless.
+A handler decides nothing. It passes the change to `controllers/informer.py`, which runs kopf, and the kind's
+reconciler then compares what should run with what does. So a lost or repeated event is harmless.
+
+    FederatedTraining   controllers/training_reconciler.py
+    EdgeCluster         controllers/cluster_reconciler.py
+    ModelService        model_services/reconciler.py, which has its own watch
 """
 
 from __future__ import annotations
@@ -18,13 +21,13 @@ from federation.kube import connection
 
 @kopf.on.event(meta.GROUP, meta.VERSION, "federatedtrainings")
 async def on_federated_training(event: Any, memo: Any, **_: Any) -> None:
-    """A training was applied, changed or deleted. The controller plans it again."""
+    """Queue a training that was applied, changed or deleted for `TrainingReconciler.reconcile`."""
     memo.notify_informer(event["type"], copy.deepcopy(event["object"]))
 
 
 @kopf.on.event(meta.GROUP, meta.VERSION, "edgeclusters")
 async def on_edge_cluster(event: Any, memo: Any, **_: Any) -> None:
-    """An edge has joined, changed or left. The controller plans the trainings that it concerns again."""
+    """Pass an edge that has joined, changed or left to `ClusterReconciler.observe`."""
     memo.notify_informer(event["type"], copy.deepcopy(event["object"]))
 
 
@@ -37,7 +40,7 @@ async def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
 
 @kopf.on.login()
 async def login(memo: Any, **_: Any) -> kopf.ConnectionInfo:
-    """Runs again whenever the server denies the token. By then kubelet has replaced it."""
+    """Give kopf its credentials. It asks again after a denial, when kubelet has replaced the token."""
     access = await connection.access(memo.kubeconfig)
     return kopf.ConnectionInfo(
         server=access.server,
@@ -50,5 +53,5 @@ async def login(memo: Any, **_: Any) -> kopf.ConnectionInfo:
 
 @kopf.on.cleanup()
 async def report_exit(memo: Any, **_: Any) -> None:
-    """After a failed watch, kopf waits for the other ones. The next kopf need not wait for that."""
+    """Let the informer start another kopf at once. After a failed watch, this one ends only slowly."""
     memo.on_exit()

@@ -21,7 +21,7 @@ import grpc  # isort: skip
 import grpc.aio  # isort: skip
 
 from coordinator.operator import ca_rotator, config
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import controller, wiring
 from coordinator.operator.enrollment import authority, ca_rotation, edge_clusters, service, token_store
 from coordinator.operator.planning import model_metrics, snapshot, status_metrics
 from coordinator.operator.sessions import agents, aggregators, links
@@ -170,12 +170,20 @@ class Coordinator:
         self.enrollment_guard = interceptors.Guard(authorisation.enrollment_scope(settings.trust_domain))
         lifetimes = settings.certificate_lifetimes
         recorder = events.Recorder(self.store, COMPONENT, _utc_now, kubernetes.pod_name)
-        self.controller = controller.Controller(
+        operator = wiring.build_operator(
+            wiring.Settings(
+                limits=limits,
+                stop_grace_seconds=settings.stop_grace_seconds,
+                certificate_seconds=max(lifetimes.aggregator_seconds, lifetimes.client_seconds),
+                finished_kept=settings.finished_trainings_kept,
+                hub_namespace=kubernetes.namespace,
+                journal_claim=lambda spec: journal_claims.claim_of(spec, settings),
+            ),
             store=self.store,
             recorder=recorder,
             runtime=self.runtime,
             agents=self.agents,
-            aggregators=self.aggregators,
+            aggregator_sessions=self.aggregators,
             apps=parts.apps,
             launcher=parts.new_launcher(
                 settings, self.authority, parts.apps.bundles, lambda: self.control_address
@@ -183,14 +191,9 @@ class Coordinator:
             revoke=self.control_guard.revoke,
             cluster_store=cluster_store,
             now=time.time,
-            limits=limits,
-            stop_grace_seconds=settings.stop_grace_seconds,
-            certificate_seconds=max(lifetimes.aggregator_seconds, lifetimes.client_seconds),
-            finished_kept=settings.finished_trainings_kept,
-            hub_namespace=kubernetes.namespace,
             fetches=parts.fetches,
-            journal_claim=lambda spec: journal_claims.claim_of(spec, settings),
         )
+        self.controller, self.models_in_use = operator.controller, operator.models_in_use
         self._enrollment = service.Enrollment(
             self.tokens,
             self.authority,
@@ -223,6 +226,7 @@ class Coordinator:
                 clusters=cluster_store,
                 aggregators=self.aggregators,
                 controller=self.controller,
+                restart_aggregators=operator.aggregators.restart_all,
                 use=self._use,
                 now=_utc_now,
             )
@@ -256,7 +260,7 @@ class Coordinator:
     async def run(self) -> None:
         """Plan trainings and renew certificates until cancelled."""
         async with asyncio.TaskGroup() as group:
-            group.create_task(self.controller.run(follow=self._parts.feed is None))
+            group.create_task(self.controller.run(self.store if self._parts.feed is None else None))
             if self._parts.feed is not None:
                 group.create_task(self._parts.feed(self.controller))
             group.create_task(self._renew())
@@ -276,9 +280,9 @@ class Coordinator:
     def metric_samples(self) -> Iterator[metrics.Sample]:
         """Return the current metrics of this hub for Prometheus."""
         yield from status_metrics.of_clusters(
-            self.controller.cached(edge_clusters.KIND), self.agents.connected, self.settings.trust_domain
+            self.controller.list_cached(edge_clusters.KIND), self.agents.connected, self.settings.trust_domain
         )
-        trainings = list(self.controller.cached(controller.TRAINING))
+        trainings = list(self.controller.list_cached(controller.TRAINING))
         yield from status_metrics.of_trainings(trainings)
         yield from journal_claims.samples(trainings, self.aggregators.disk_of, self.settings)
         yield from model_metrics.of_trainings(trainings, self.histories.newest)
@@ -291,8 +295,8 @@ class Coordinator:
             yield metrics.Sample(metrics.CERTIFICATES_ISSUED, count, (kind,))
         for reason, count in sorted((self.control_guard.denied + self.enrollment_guard.denied).items()):
             yield metrics.Sample(metrics.DENIALS, count, (reason.value,))
-        yield metrics.Sample(metrics.RECONCILES, self.controller.reconciled)
-        yield metrics.Sample(metrics.RECONCILE_SECONDS, self.controller.reconcile_seconds)
+        yield metrics.Sample(metrics.RECONCILES, self.controller.passes)
+        yield metrics.Sample(metrics.RECONCILE_SECONDS, self.controller.pass_seconds)
 
     async def _use(self, keyring: ca_rotation.Keyring) -> None:
         """Sign and trust as this keyring says, and tell the peers. Raises: OSError, StartFailure."""

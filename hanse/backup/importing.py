@@ -14,7 +14,7 @@ from typing import Any
 
 from coordinator.operator import config
 from coordinator.operator.enrollment import ca_secrets
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import run_identity, snapshot
 from coordinator.operator.storage import cluster_objects, restored_trainings
 from federation.api import cluster
 from federation.api.training import CREATOR_ANNOTATION
@@ -92,7 +92,7 @@ async def _check_hub(api: client.Client, archive: archives.Archive, authority: s
     if not await api.may("patch", TRAINING, subresource="status"):
         raise Refused("you may not write statuses; ask the cluster's administrator to run this")
     definition = await api.get("CustomResourceDefinition", "federatedtrainings.hanse.dev")
-    if f".status.{runs.ORIGINAL_CREATED_AT}" not in requirements.fields_of(definition):
+    if f".status.{run_identity.ORIGINAL_CREATED_AT}" not in requirements.fields_of(definition):
         raise Refused(f"this hub is too old to import; upgrade it to {version.version()} first")
     secret = await stores.find(api, *authority) or {}
     if secret.get("data", {}).get("tls.key") not in (None, archive.authority["tls.key"]):
@@ -126,7 +126,10 @@ def _changed_settings(exported: Mapping[str, Any], current: Mapping[str, Any], p
 def _is_same(training: client.Object, live: client.Object) -> bool:
     """Whether an earlier import or a GitOps tool has created this training already."""
     has_same_spec = restored_trainings.spec_digest(training) == restored_trainings.spec_digest(live)
-    return has_same_spec or runs.original_uid(live) == runs.original_uid(training)
+    return (
+        has_same_spec
+        or run_identity.read_run(live).original_uid == run_identity.read_run(training).original_uid
+    )
 
 
 def _has_own_state(live: client.Object) -> bool:
@@ -205,7 +208,7 @@ async def _write_state(api: client.Client, exported: client.Object, live: client
     status = _UNOBSERVED[key.kind](status, snapshot.moment(live["metadata"]["creationTimestamp"]))
     if key.kind == TRAINING:
         await restored_trainings.adopt_history(api, live, exported["metadata"]["uid"])
-        status = status | runs.origin(exported)
+        status = status | run_identity.read_run(exported).describe_origin()
     elif key.kind == CLUSTER and live["spec"]["acceptance"] != cluster.Acceptance.EXPELLED:
         live = await api.patch(*key, {"spec": {"acceptance": exported["spec"]["acceptance"]}})
     await api.replace_status(*key, restored_trainings.for_generation(status, live["metadata"]["generation"]))

@@ -29,10 +29,10 @@ LAST_LINES_SECONDS = 10.0
 
 def _job_of(training: Training) -> str:
     # These imports take a quarter of a second, which the logs of a simulation do not need.
-    from coordinator.operator.planning import runs
+    from coordinator.operator.planning import run_identity
     from coordinator.operator.trainings import aggregator_workloads
 
-    return aggregator_workloads.workload_name(runs.uid(training.resource))
+    return aggregator_workloads.workload_name(run_identity.read_run(training.resource).id)
 
 
 async def pods_of(api: client.Client, training: Training) -> list[client.Object]:

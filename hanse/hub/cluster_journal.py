@@ -11,7 +11,7 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from coordinator.operator.planning import prerequisites, runs
+from coordinator.operator.planning import prerequisites, run_identity
 from federation.api import training as training_api
 from federation.kube import containers, errors
 from hanse.hub import downloads, trainings
@@ -53,7 +53,7 @@ async def document(
 ) -> dict[str, Any]:
     """Return `round_report.document` of a training's journal. Raises: Refused, KubernetesError."""
     resource = (await trainings.get(session, training)).resource
-    namespace, uid = resource["metadata"]["namespace"], runs.uid(resource)
+    namespace, uid = resource["metadata"]["namespace"], run_identity.read_run(resource).id
     claim = journal_claim(resource, own_claim)
     path = f"{downloads.MOUNT}/{prerequisites.JOURNALS}/{uid}"
     command = ("python3", "-P", "-c", _PRINT_REPORT, path, "arrays" if arrays else "")

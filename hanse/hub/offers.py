@@ -97,7 +97,7 @@ def _cluster(
     edge_cluster: cluster_api.ClusterView, training: snapshot.Training, earlier: Sequence[Training]
 ) -> snapshot.Cluster:
     status, slots = edge_cluster.status, edge_cluster.maximum_trainings
-    cluster = snapshot.cluster_of(edge_cluster, status.is_connected, disconnected_at=None)
+    cluster = snapshot.read_cluster(edge_cluster, status.is_connected, disconnected_at=None)
     # A hub of an earlier version lists the trainings instead of the teams.
     running = sum(team.running for team in status.teams or ()) or len(status.trainings)
     has_slot = any(

@@ -103,7 +103,7 @@ def _hub_trains_again(changed: Training) -> bool:
     from coordinator.operator.planning import runs  # a first apply does not wait for this import
 
     spec, trained = training_api.read_spec(changed.spec)[0], changed.status.spec_digest
-    return runs.counts(spec) and not spec.stop and trained not in (None, runs.digest(spec))
+    return runs.retrains_on_change(spec) and not spec.stop and trained not in (None, runs.digest(spec))
 
 
 def _stores_model_at_stop(training: Training) -> bool:

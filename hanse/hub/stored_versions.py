@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from coordinator.operator.planning import runs
+from coordinator.operator.planning import run_identity
 from coordinator.operator.storage import finished_records
 from federation.api import meta, sentences
 from federation.kube import client, errors
@@ -241,7 +241,7 @@ def _unused(
     journals: Mapping[Store, Mapping[str, int]],
     config_maps: Sequence[client.Object],
 ) -> Deletion:
-    uids = {runs.uid(training.resource) for training in existing}
+    uids = {run_identity.read_run(training.resource).id for training in existing}
     apps = {training.app_config_map for training in existing}
     unused_journals = {
         store: {uid: size for uid, size in sizes.items() if uid not in uids and meta.is_dns_label(uid)}

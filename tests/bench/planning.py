@@ -15,7 +15,7 @@ import statistics
 import time
 
 from coordinator.aggregator import hub_messages
-from coordinator.operator.controllers import controller, debounce
+from coordinator.operator.controllers import controller, debounce, wiring
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.planning import snapshot
 from coordinator.operator.sessions import links
@@ -56,42 +56,34 @@ class _Launcher:
     def track(self, training: snapshot.Training) -> None: ...
 
 
-class _Controller(controller.Controller):
-    """One that also counts how often it has come to an end."""
-
-    done = 0
-
-    async def reconcile(self, reached: float = 0.0) -> float | None:
-        again_at = await super().reconcile(reached)
-        self.done += 1
-        return again_at
-
-
 class PlanningHub:
     """A hub whose trainings all run."""
 
     def __init__(self, size: Size) -> None:
         self._size = size
-        self._store = memory.MemoryStore()
+        self.store = memory.MemoryStore()
         self._agents = links.AgentLinks(
             time.time,
             lambda name: self.controller.notify_cluster(name),
             lambda uid: self.controller.notify(uid),
         )
         self._aggregators = links.AggregatorLinks(lambda uid: self.controller.notify(uid), time.time)
-        self.controller = _Controller(
-            store=self._store,
-            recorder=events.Recorder(self._store, "bench", lambda: dt.datetime.now(dt.UTC)),
+        operator = wiring.build_operator(
+            wiring.Settings(
+                limits=snapshot.GracePeriods(),
+            ),
+            store=self.store,
+            recorder=events.Recorder(self.store, "bench", lambda: dt.datetime.now(dt.UTC)),
             runtime=FakeRuntime(),
             agents=self._agents,
-            aggregators=self._aggregators,
+            aggregator_sessions=self._aggregators,
             apps=app_store.Apps(app_store.BundleDirectory(pathlib.Path("/nowhere"))),
             launcher=_Launcher(),
             revoke=lambda revocations: None,
-            cluster_store=edge_clusters.EdgeClusters(self._store, time.time),
+            cluster_store=edge_clusters.EdgeClusters(self.store, time.time),
             now=time.time,
-            limits=snapshot.GracePeriods(),
         )
+        self.controller = operator.controller
 
     async def begin(self) -> None:
         """Let all clusters join and all trainings come to their first round."""
@@ -109,8 +101,8 @@ class PlanningHub:
                 "kind": edge_clusters.KIND,
                 "metadata": {"name": name},
             }
-            await self._store.apply(resource | {"spec": spec})
-            await self._store.replace_status(*edge_clusters.key(name), {"datasets": [{"name": "rows"}]})
+            await self.store.apply(resource | {"spec": spec})
+            await self.store.replace_status(*edge_clusters.key(name), {"datasets": [{"name": "rows"}]})
             self._agents.open(name)
             self._agents.offered(name)
         for number in range(size.trainings):
@@ -125,7 +117,7 @@ class PlanningHub:
                 "kind": controller.TRAINING,
                 "metadata": {"name": f"training-{number:03}", "namespace": "bench"},
             }
-            await self._store.apply(resource | {"spec": spec})
+            await self.store.apply(resource | {"spec": spec})
         await self._settle()
         for number in range(size.clusters):
             name = f"edge-{number:04}"
@@ -153,8 +145,8 @@ class PlanningHub:
 
     async def _settle(self) -> None:
         before = -1
-        while not before == self.controller.reconciled == self.controller.done:
-            before = self.controller.reconciled
+        while before != self.controller.passes or self.controller.is_in_pass:
+            before = self.controller.passes
             await asyncio.sleep(SETTLED_SECONDS)
 
     async def changes(self, number: int) -> list[float]:
@@ -171,7 +163,7 @@ class PlanningHub:
 async def change_seconds(size: Size, number: int = 20) -> float:
     """The median cost of a change."""
     hub = PlanningHub(size)
-    running = asyncio.create_task(hub.controller.run())
+    running = asyncio.create_task(hub.controller.run(hub.store))
     try:
         await hub.begin()
         return statistics.median(await hub.changes(number))
@@ -191,7 +183,7 @@ class QueueingHub(PlanningHub):
     async def begin(self) -> None:
         await super().begin()
         for name in ("edge-0000", "edge-0001"):
-            await self._store.patch(*edge_clusters.key(name), {"spec": {"maximumTrainings": 2}})
+            await self.store.patch(*edge_clusters.key(name), {"spec": {"maximumTrainings": 2}})
         for number in range(self._waiting + 1):
             await self._apply(f"queued-{number:04}")
         await self._settle()
@@ -203,7 +195,7 @@ class QueueingHub(PlanningHub):
             "clusters": {"minimum": 2},
         }
         resource = {"apiVersion": "hanse.dev/v1alpha1", "kind": controller.TRAINING, "spec": spec}
-        await self._store.apply(resource | {"metadata": {"name": name, "namespace": "queued"}})
+        await self.store.apply(resource | {"metadata": {"name": name, "namespace": "queued"}})
 
     async def turn(self, number: int) -> float:
         """Return the CPU seconds of three changes: a round begins, a training frees its slots for the next
@@ -212,7 +204,7 @@ class QueueingHub(PlanningHub):
         began = time.process_time()
         self.play(0, 2 + number)
         await self._settle()
-        await self._store.delete(controller.TRAINING, f"queued-{number:04}", "queued")
+        await self.store.delete(controller.TRAINING, f"queued-{number:04}", "queued")
         await self._settle()
         await self._apply(f"queued-{self._waiting + 1 + number:04}")
         await self._settle()
@@ -222,7 +214,7 @@ class QueueingHub(PlanningHub):
 async def waiting_cost_ratio(few: int, many: int, number: int = 30) -> float:
     """Return the median cost of changes with many waiting trainings, divided by that with few."""
     hubs = QueueingHub(few), QueueingHub(many)
-    running = [asyncio.create_task(hub.controller.run()) for hub in hubs]
+    running = [asyncio.create_task(hub.controller.run(hub.store)) for hub in hubs]
     try:
         for hub in hubs:
             await hub.begin()

@@ -12,7 +12,7 @@ import pytest
 
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import wiring
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.planning import desired, snapshot
 from coordinator.operator.storage import app_store
@@ -198,25 +198,28 @@ class Scene:
         )
         self.runtime, self.edges, self.apps = Runtime(), Edges(), Apps()
         self.revoked = authorisation.NONE_REVOKED
-        self.controller = controller.Controller(
+        operator = wiring.build_operator(
+            wiring.Settings(
+                limits=snapshot.GracePeriods(retries_failed_trainings=retries),
+                stop_grace_seconds=stop_grace_seconds,
+                finished_kept=finished_kept,
+                hub_namespace=hub_namespace,
+                journal_claim=lambda spec: claim,
+            ),
             store=self.store,
             recorder=events.Recorder(
                 memory.MemoryStore(on_change=self.changes.append), "test", self._utc_now
             ),
             runtime=self.runtime,
             agents=self.edges,
-            aggregators=self.edges,
+            aggregator_sessions=self.edges,
             apps=apps or self.apps,
             launcher=self,
             revoke=self._revoke,
             cluster_store=edge_clusters.EdgeClusters(self.store, lambda: self.now),
             now=lambda: self.now,
-            limits=snapshot.GracePeriods(retries_failed_trainings=retries),
-            stop_grace_seconds=stop_grace_seconds,
-            finished_kept=finished_kept,
-            hub_namespace=hub_namespace,
-            journal_claim=lambda spec: claim,
         )
+        self.controller = operator.controller
 
     async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         return runtimes.Workload(
@@ -284,8 +287,8 @@ class Scene:
     async def settle(self) -> None:
         """Let everything happen that is going to happen."""
         before = -1
-        while before != self.controller.reconciled:
-            before = self.controller.reconciled
+        while before != self.controller.passes:
+            before = self.controller.passes
             await asyncio.sleep(0.5)
 
     async def apply(self, name: str = KEY.name, **spec: Any) -> None:
@@ -313,7 +316,7 @@ class Scene:
 async def scene(request: pytest.FixtureRequest) -> AsyncIterator[Scene]:
     """A running controller; two clusters that may take part. A test may give arguments of the Scene."""
     scene = Scene(**getattr(request, "param", {}))
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await scene.cluster("budapest")
     await scene.cluster("zurich")
     yield scene

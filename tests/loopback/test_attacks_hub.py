@@ -339,9 +339,9 @@ async def test_an_aggregators_words_fit_into_status(hub: Hub) -> None:
                         **{f"p{n}": 1.0 for n in range(100)},
                     },
                 )
-                planned = hub.app.controller.reconciled
+                planned = hub.app.controller.passes
                 await call.write(pb.AggregatorMessage(report=report))
-                await waiting.until_async(lambda planned=planned: hub.app.controller.reconciled > planned)
+                await waiting.until_async(lambda planned=planned: hub.app.controller.passes > planned)
             await hub.until(lambda status: status["phase"] == "Running")
             assert_valid(training.FederatedTraining, await stored(hub, running_hub.TRAINING))
             finished = pb.TrainingFinished(

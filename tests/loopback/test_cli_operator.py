@@ -20,7 +20,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.enrollment import authority
-from coordinator.operator.planning import runs
+from coordinator.operator.planning import run_identity
 from coordinator.operator.storage import cluster_objects, restored_trainings
 from federation.kube import client, errors, round_history, stores
 from federation.system import version
@@ -387,7 +387,11 @@ def test_a_hub_moves_to_another_api_server(hub: Terminal, tmp_path: pathlib.Path
             assert f"still to copy: Secret {TEAM}/weather" in run(target, "admin", "import", *options)
 
         after, bergen = target.get(TRAINING, "tides", TEAM), target.get("EdgeCluster", "bergen")
-        assert (replicas(), runs.uid(after), after["status"]["phase"]) == (2, runs.uid(before), "Waiting")
+        assert (replicas(), run_identity.read_run(after).id, after["status"]["phase"]) == (
+            2,
+            run_identity.read_run(before).id,
+            "Waiting",
+        )
         assert after["status"]["summary"]["reason"] == "Imported"
         assert (bergen["spec"]["acceptance"], bergen["status"]["joinedAt"]) == ("Expelled", THEN)
         uid = after["metadata"]["uid"]

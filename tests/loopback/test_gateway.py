@@ -518,9 +518,9 @@ async def test_an_agent_that_says_what_it_offers_a_moment_later_is_connected(tmp
         agent = Agent(channel)
         await agent.hello()
         for _ in range(3):  # it is planned meanwhile
-            planned = hub.app.controller.reconciled
+            planned = hub.app.controller.passes
             hub.app.controller.notify()
-            await waiting.until_async(lambda planned=planned: hub.app.controller.reconciled > planned)
+            await waiting.until_async(lambda planned=planned: hub.app.controller.passes > planned)
         await agent.offer("heart")
         await agent.assignment()
         member = await hub.app.store.get("EdgeCluster", "zurich")

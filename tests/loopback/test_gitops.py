@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from coordinator.aggregator import final_report
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import run_identity, runs, snapshot
 from coordinator.operator.trainings import aggregator_workloads
 from federation.api import training as training_api
 from federation.kube import client, errors
@@ -161,7 +161,7 @@ async def test_a_cron_job_trains_again_from_the_last_model(
     assert await run_job() == 0
     training = await scene.api.get(*key)
     assert training["spec"]["model"]["from"] == {"url": model["uri"], "sha256": model["sha256"]}
-    assert runs.is_due(snapshot.training_of(training, snapshot.App()))
+    assert runs.is_due(snapshot.read_training(run_identity.read_run(training), snapshot.App()))
 
 
 async def test_a_job_waits_for_a_training_and_passes_its_model_on(

@@ -422,13 +422,13 @@ async def test_an_idle_hub_asks_for_little(scene: Scene) -> None:
 
         async def settled() -> bool:
             """On a slow machine the last words on a new training come late."""
-            planned = leader.controller.reconciled
+            planned = leader.controller.passes
             await asyncio.sleep(3)
-            return leader.controller.reconciled == planned
+            return leader.controller.passes == planned
 
         await until(settled)
         counted = await answered(scene.api)
-        planned = leader.controller.reconciled
+        planned = leader.controller.passes
         began = time.monotonic()
         await asyncio.sleep(60)
         seconds = time.monotonic() - began  # more than a minute where other work keeps the machine busy
@@ -443,7 +443,7 @@ async def test_an_idle_hub_asks_for_little(scene: Scene) -> None:
     followed = {key: count for key, count in by_all.items() if key[1:] in FOLLOWED}
     assert 1 <= followed.get(("PATCH", "hanse.dev", "edgeclusters"), 0) <= signs, followed
     assert sum(followed.values()) <= 2 * signs + 4, followed
-    assert leader.controller.reconciled - planned <= signs + 3  # a plan that changes nothing writes nothing
+    assert leader.controller.passes - planned <= signs + 3  # a plan that changes nothing writes nothing
 
 
 EXCHANGE = "10.0.0.3:7443"

@@ -13,7 +13,7 @@ import uuid
 
 from coordinator.aggregator import config as aggregator_config
 from coordinator.operator import config
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import controller, wiring
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.model_services import reconciler, service_objects
 from coordinator.operator.planning import prerequisites, snapshot
@@ -128,12 +128,21 @@ class Coordinator:
             service_objects.ServiceSettings(pod_objects.Platform(), "account", "image", NAMESPACE),
             world.now,
         )
-        self.controller = controller.Controller(
+        operator = wiring.build_operator(
+            wiring.Settings(
+                limits=snapshot.GracePeriods(
+                    LINK_GRACE_SECONDS,
+                    settings.start_grace_seconds,
+                    pauses_for_lost_edges=True,
+                    retries_failed_trainings=True,
+                ),
+                hub_namespace=NAMESPACE,
+            ),
             store=api,
             recorder=events.Recorder(hub.events, "test", world.loop.utc_now),
             runtime=self.runtime,
             agents=self.agents,
-            aggregators=self.aggregators,
+            aggregator_sessions=self.aggregators,
             apps=apps,
             launcher=pod_launcher.PodLauncher(
                 settings, issuer, bundles, lambda: "hub:8444", kubernetes, api, images, tracing={}
@@ -141,19 +150,13 @@ class Coordinator:
             revoke=lambda revocations: None,
             cluster_store=edge_clusters.EdgeClusters(api, world.now),
             now=world.now,
-            limits=snapshot.GracePeriods(
-                LINK_GRACE_SECONDS,
-                settings.start_grace_seconds,
-                pauses_for_lost_edges=True,
-                retries_failed_trainings=True,
-            ),
-            hub_namespace=NAMESPACE,
         )
+        self.controller = operator.controller
         self.services.use(self.agents)
-        self.services.report_use_to(self.controller.models_in_use)
+        self.services.report_use_to(operator.models_in_use)
         kinds = (controller.TRAINING, edge_clusters.KIND)
         work = (
-            self.controller.run(),
+            self.controller.run(api),
             self.services.run(),
             *(self._feed_services(api, kind) for kind in kinds),
         )

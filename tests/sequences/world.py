@@ -7,7 +7,7 @@ import pathlib
 import types
 
 from coordinator.operator.enrollment import edge_clusters
-from coordinator.operator.planning import runs
+from coordinator.operator.planning import run_identity
 from federation.api import cluster
 from federation.api import training as training_api
 from federation.kube import stores
@@ -69,11 +69,11 @@ class World:
         await asyncio.sleep(1)
 
     async def trainings(self) -> list[Training]:
-        return [Training(runs.of_run(resource)) for resource in (await self.hub.api.list(KIND)).items]
+        return [_view_run(resource) for resource in (await self.hub.api.list(KIND)).items]
 
     async def find(self, place: Place) -> Training | None:
         resource = await stores.find(self.hub.api, KIND, place[1], place[0])
-        return None if resource is None else Training(runs.of_run(resource))
+        return None if resource is None else _view_run(resource)
 
     async def _note_faults(self) -> None:
         faults = {f"client {edge.fault}" for edge in self.edges.values()} | {f"server {self.server_fault}"}
@@ -121,8 +121,8 @@ class World:
 
     def on_state_deleted(self, edge: edges.Edge, uid: str) -> None:
         """Note that an edge has deleted a client's state, if the training stands still and may need it."""
-        for resource in self.hub.coordinator.controller.cached(KIND) if self.hub.coordinator else ():
-            training = Training(resource)
+        for resource in self.hub.coordinator.controller.list_cached(KIND) if self.hub.coordinator else ():
+            training = _view_run(resource)
             stands_still = training.uid == uid and training.phase in ("Waiting", "Suspended", "Pending")
             if stands_still and "older export" not in self.faults_of(training):
                 self.memory.violations.append(f"{edge.name} has deleted its state of {training.full_name}")
@@ -302,3 +302,9 @@ def _as_new(resource: stores.Object) -> stores.Object:
         if key in resource["metadata"]
     }
     return {key: value for key, value in resource.items() if key != "status"} | {"metadata": metadata}
+
+
+def _view_run(resource: stores.Object) -> Training:
+    """Return a training with the uid by which edges and journals know it."""
+    run = run_identity.read_run(resource)
+    return Training(run.resource | {"metadata": resource["metadata"] | {"uid": run.id}})

@@ -1,6 +1,15 @@
-"""Watches the hub's resources and applies the plans.
+"""Watches the hub's trainings and clusters, and applies the plans. Start reading in `training_reconciler`.
 
-`informer` runs kopf and receives changes, and `cache` stores what is known between two plans. `controller`
-plans each affected training and applies the plan, at the pace of `debounce`. `ttl_controller` does what
-follows a training's end. Start reading in `controller`.
+A change takes this way:
+
+1. `informer` runs kopf, and passes each change to `controller`.
+2. `training_observer` or `cluster_reconciler` stores it in `training_cache` or `cluster_cache`. `notifier`
+   puts what it concerns into a `work_queue`. For a deleted training, `training_cleanup` and `revoker` act.
+3. `controller` begins a pass, at the pace of `debounce`.
+4. `training_reconciler` takes each due training through `restorer`, `snapshot_reader`, `scheduler`,
+   `aggregator_control`, `status_writer` and `follow_ups`.
+5. At the end of the pass, `assignment_sender` tells the edges, and `cluster_reconciler` writes the clusters'
+   statuses.
+
+`ttl_controller` deletes ended trainings, and `final_statuses` remembers them. `wiring` connects all parts.
 """

@@ -1,19 +1,18 @@
-"""What the controller knows between two plans, so that a change costs only what it concerns.
-
-`Cache` has the resources, `SelectorIndex` the clusters that match each training's selector, and `Queue` the
-keys that are due. They do no input or output.
-"""
+"""Keeps the newest version of each resource of one kind, like the store of a client-go informer."""
 
 from __future__ import annotations
 
 import collections
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
-from federation.api import meta
 from federation.kube import stores
 
 REMEMBERED_DELETIONS = 1024
 """A list that began before a deletion may arrive after it, and must not restore the resource."""
+
+
+def _read_uid(resource: stores.Object) -> str:
+    return str(resource["metadata"]["uid"])
 
 
 class Cache(Mapping[stores.Key, stores.Object]):
@@ -22,10 +21,13 @@ class Cache(Mapping[stores.Key, stores.Object]):
     The watcher reports every change, and lists again after a gap. Changes may arrive twice, late or in any
     order: the newest version of a resource is kept, and deleted resources stay deleted.
 
-    Law: after a list, the cache has the store's content at that time, with all later changes.
+    Invariant: after a list, the cache has the store's content at that time, with all later changes.
+
+    identify: returns what tells a resource from another one of its name.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, identify: Callable[[stores.Object], str] = _read_uid) -> None:
+        self._identify = identify
         self._items: dict[stores.Key, stores.Object] = {}
         self._deleted_uids: collections.OrderedDict[str, None] = collections.OrderedDict()
 
@@ -41,9 +43,9 @@ class Cache(Mapping[stores.Key, stores.Object]):
     def observe(self, change: stores.Change) -> list[stores.Change]:
         """Process one change. Return its effects: none if it is known or outdated."""
         resource = change.object
-        key, uid = stores.key_of(resource), resource["metadata"]["uid"]
+        key, uid = stores.key_of(resource), self._identify(resource)
         cached = self._items.get(key)
-        is_cached = cached is not None and cached["metadata"]["uid"] == uid
+        is_cached = cached is not None and self._identify(cached) == uid
         if change.type == "DELETED":
             self._deleted_uids[uid] = None
             if len(self._deleted_uids) > REMEMBERED_DELETIONS:
@@ -77,84 +79,3 @@ class Cache(Mapping[stores.Key, stores.Object]):
         ]
         changes += [stores.Change("ADDED", item) for item in listing.items]
         return [effect for change in changes for effect in self.observe(change)]
-
-
-_NONE: frozenset[str] = frozenset()
-
-
-class SelectorIndex:
-    """Which clusters match the selector of which training. A change of one compares only that one.
-
-    Law: the result does not depend on the order of the updates.
-    """
-
-    def __init__(self) -> None:
-        self._labels: dict[str, Mapping[str, str]] = {}
-        self._selectors: dict[str, meta.LabelSelector] = {}
-        self._matched: dict[str, set[str]] = {}
-
-    def training(self, uid: str, selector: meta.LabelSelector) -> None:
-        """Add a training, or update its selector."""
-        if self._selectors.get(uid) == selector:
-            return
-        self._selectors[uid] = selector
-        self._matched[uid] = {name for name, labels in self._labels.items() if selector.matches(labels)}
-
-    def cluster(self, name: str, labels: Mapping[str, str] | None) -> None:
-        """Add a cluster, or update its labels; None removes it."""
-        if self._labels.get(name) == labels:
-            return
-        if labels is None:
-            del self._labels[name]
-        else:
-            self._labels[name] = labels
-        for uid, selector in self._selectors.items():
-            if labels is not None and selector.matches(labels):
-                self._matched[uid].add(name)
-            else:
-                self._matched[uid].discard(name)
-
-    def forget(self, uid: str) -> None:
-        self._selectors.pop(uid, None)
-        self._matched.pop(uid, None)
-
-    def clusters(self, uid: str) -> frozenset[str] | set[str]:
-        return self._matched.get(uid, _NONE)
-
-    def trainings(self, cluster: str) -> set[str]:
-        return {uid for uid, names in self._matched.items() if cluster in names}
-
-
-class Queue:
-    """Keys that are due now or at a later time, in Unix seconds. Each is in it at most once."""
-
-    def __init__(self) -> None:
-        self._due: set[str] = set()
-        self._later: dict[str, float] = {}
-
-    def add(self, keys: Iterable[str]) -> None:
-        """Make these keys due now."""
-        self._due.update(keys)
-
-    def add_at(self, key: str, moment: float | None) -> None:
-        """Make a key due at this time, which replaces an earlier given one; None: at no time."""
-        if moment is None:
-            self._later.pop(key, None)
-        else:
-            self._later[key] = moment
-
-    def forget(self, key: str) -> None:
-        self._due.discard(key)
-        self._later.pop(key, None)
-
-    def take(self, now: float) -> set[str]:
-        """Remove and return the keys that are due."""
-        due, self._due = self._due, set()
-        for key in [key for key, moment in self._later.items() if moment <= now]:
-            del self._later[key]
-            due.add(key)
-        return due
-
-    def next_at(self) -> float | None:
-        """Return the earliest time of a key that is not due yet."""
-        return min(self._later.values(), default=None)

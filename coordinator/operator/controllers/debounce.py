@@ -1,7 +1,7 @@
-"""Decides how long the controller rests between two plans.
+"""Decides how long the controller waits between two passes.
 
 A plan of a thousand clusters takes a tenth of a second, and each of them causes several changes when a
-training starts. Without rests the hub would plan instead of serving them. But the last steps of a start wait
+training starts. Without delays the hub would plan instead of serving them. But the last steps of a start wait
 for each other, while the hub has nothing else to do. So a few plans may come early, if changes have stopped.
 """
 
@@ -15,10 +15,10 @@ plans per second.
 """
 
 FACTOR, SECONDS_PER_CLUSTER = 16.0, 0.003
-"""A rest takes this many times as long as the last plans, up to a limit by the number of clusters."""
+"""A delay takes this many times as long as the last plans, up to a limit by the number of clusters."""
 
 EARLY_PLANS = 3
-"""How many rests in a row may end early: for the last reports, the aggregator's start, and its address."""
+"""How many delays in a row may end early: for the last reports, the aggregator's start, and its address."""
 
 
 class Debouncer:
@@ -28,8 +28,8 @@ class Debouncer:
         self._ends_at = self._quiet_seconds = 0.0
         self._early_plans = 0
 
-    def planned(self, took_seconds: float, clusters: int) -> None:
-        """Begin a rest."""
+    def begin_delay(self, took_seconds: float, clusters: int) -> None:
+        """Begin the delay after a pass that took this long."""
         seconds = min(FACTOR * took_seconds, SECONDS_PER_CLUSTER * clusters)
         self._ends_at = asyncio.get_running_loop().time() + seconds
         self._quiet_seconds = seconds / FACTOR

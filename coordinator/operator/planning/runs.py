@@ -1,6 +1,6 @@
 """Decides what happens to trainings that have ended: they train again, or are deleted. Pure.
 
-With `spec.retrainPolicy: OnChange` such a change begins another run. Each run has its own uid, so that hub
+With `spec.retrainPolicy: OnChange` a change of the spec begins another run. Each run has its own id, so hub
 and edges treat it as another training of this name, with its own aggregator and journal. Its model is stored
 as another version beside the earlier ones.
 
@@ -12,83 +12,20 @@ from __future__ import annotations
 
 import hashlib
 import json
-import uuid
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from coordinator.operator.planning import snapshot
+from coordinator.operator.planning import run_identity, snapshot
 from federation.api import meta
 from federation.api import training as api
 from federation.models import last_copy
 from federation.models.training_view import Training
-
-OBJECT_UID = "objectUid"
-"""The key of metadata for the uid that the API server gave the object, where `uid` is that of the run."""
-ORIGINAL_UID = "originalUid"
-"""The key of a status for the uid that a restored training had first; see `storage.restored_trainings`."""
-ORIGINAL_CREATED_AT = "originalCreatedAt"
-"""The key of a status for the time at which a restored training was created first."""
 
 _NOT_TRAINED = frozenset(
     {"ttl_seconds_after_finished", "signatures", "suspend", "retrain_policy", "tracking", "purpose"}
     | {"active_deadline_seconds", "pre_running_deadline_seconds", "retry"}
 )
 """Fields that do not affect what is trained."""
-
-
-def original_uid(training: Mapping[str, Any]) -> str:
-    """Return the uid of a FederatedTraining's first run: the object's own, unless it was restored."""
-    metadata, status = training["metadata"], Training(training).status
-    return str(status.original_uid or metadata.get(OBJECT_UID) or metadata["uid"])
-
-
-def origin(training: Mapping[str, Any]) -> dict[str, str]:
-    """Return the fields of the status with which a copy of this FederatedTraining continues it."""
-    status, fields = Training(training).status, {ORIGINAL_UID: original_uid(training)}
-    if status.original_created_at is not None:
-        fields[ORIGINAL_CREATED_AT] = meta.timestamp(status.original_created_at)
-    elif status.original_uid is None and (created_at := training["metadata"].get("creationTimestamp")):
-        # With an original uid, an earlier version has restored the training and has lost the time.
-        fields[ORIGINAL_CREATED_AT] = created_at
-    return fields
-
-
-def uid(training: Mapping[str, Any]) -> str:
-    """Return the uid of a FederatedTraining's current run."""
-    first_uid, number = original_uid(training), _number(Training(training).status)
-    return first_uid if number == 1 else str(uuid.uuid5(uuid.NAMESPACE_OID, f"{first_uid}/{number}"))
-
-
-def _number(status: api.FederatedTrainingStatus) -> int:
-    return max(status.run.number, 1) if status.run else 1
-
-
-def of_run(training: dict[str, Any], previous: Mapping[str, Any] | None = None) -> dict[str, Any]:
-    """Return a FederatedTraining of the API server with the uid of its current run, and with a typed status.
-
-    The controller keeps the result, so that it reads each status once, and not for each plan.
-
-    previous: the last result for this name. An object keeps its original uid if a backup tool overwrites its
-    status.
-    """
-    metadata = training["metadata"]
-    if "uid" not in metadata:
-        return training
-    object_uid = metadata.get(OBJECT_UID) or metadata["uid"]
-    if previous is not None and previous["metadata"][OBJECT_UID] != object_uid:
-        previous = None
-    version = metadata.get("resourceVersion")
-    if previous is not None and version and previous["metadata"].get("resourceVersion") == version:
-        status = previous["status"]  # the watch repeats what the hub has written
-    else:
-        status = api.read_status(training.get("status"))
-    if previous is not None and original_uid(previous) != object_uid:
-        created_at = previous["status"].original_created_at
-        status = status.model_copy(
-            update={"original_uid": original_uid(previous), "original_created_at": created_at}
-        )
-    training = training | {"status": status}
-    return {**training, "metadata": {**metadata, "uid": uid(training), OBJECT_UID: object_uid}}
 
 
 def digest(spec: api.FederatedTrainingSpec) -> str:
@@ -103,7 +40,7 @@ def digest(spec: api.FederatedTrainingSpec) -> str:
     return f"sha256:{hashlib.sha256(text.encode()).hexdigest()}"
 
 
-def counts(spec: api.FederatedTrainingSpec) -> bool:
+def retrains_on_change(spec: api.FederatedTrainingSpec) -> bool:
     """Return whether a change of this spec begins another run after the end."""
     return spec.retrain_policy is api.RetrainPolicy.ON_CHANGE
 
@@ -116,14 +53,14 @@ def is_due(training: snapshot.Training) -> bool:
 def is_requested(training: snapshot.Training) -> bool:
     """Return whether a training has ended and should train again, because its spec has changed since."""
     trained = training.status.spec_digest
-    if not counts(training.spec) or trained is None or training.spec.stop:
+    if not retrains_on_change(training.spec) or trained is None or training.spec.stop:
         return False
     return training.has_ended and digest(training.spec) != trained
 
 
 def next_status(status: api.FederatedTrainingStatus, now: float) -> api.FederatedTrainingStatus:
     """Return the first status of the next run. The last model stays in it until there is another one."""
-    run = api.RunStatus(number=_number(status) + 1, created_at=snapshot.status_time(now))
+    run = api.RunStatus(number=run_identity.count_runs(status) + 1, created_at=snapshot.status_time(now))
     return api.FederatedTrainingStatus(
         observed_generation=meta.NOT_OBSERVED,
         run=run,

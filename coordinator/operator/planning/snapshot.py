@@ -14,6 +14,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from coordinator.aggregator import final_report, hub_messages
+from coordinator.operator.planning import run_identity
 from federation.api import app_packages, meta, queues, reasons
 from federation.api import cluster as cluster_api
 from federation.api import training as training_api
@@ -76,6 +77,10 @@ class App:
         return not self.client_app
 
 
+UNREAD_APP = App()
+"""Stands for an app that the hub has not read yet."""
+
+
 @dataclasses.dataclass(frozen=True)
 class Problem:
     """Why something is impossible: a reason of `federation.api.reasons`, and a sentence with the
@@ -115,7 +120,7 @@ class Training:
     created_at: float = 0.0
     """When the object was created, or its current run, in Unix seconds."""
     object_uid: str = ""
-    """The uid of the object, where `uid` is that of its current run; see `planning.runs`."""
+    """The uid of the object, where `uid` is the id of its current run; see `run_identity`."""
     first_model: FirstModel | None = None
     evaluates: assignments.EvaluatedModel | None = None
     """The model that it only evaluates, for a ModelService; None if it trains."""
@@ -334,27 +339,27 @@ def _creator(metadata: Mapping[str, Any], spec: training_api.FederatedTrainingSp
     return str((metadata.get("annotations") or {}).get(training_api.CREATOR_ANNOTATION, ""))
 
 
-def training_of(resource: Mapping[str, Any], app: App | Problem) -> Training:
+def read_training(run: run_identity.Run, app: App | Problem) -> Training:
     """Read a FederatedTraining resource. An invalid value in its spec counts as a problem of its app."""
-    metadata = resource["metadata"]
+    resource, metadata = run.resource, run.resource["metadata"]
     spec, invalid = training_api.read_spec(resource["spec"])
     if invalid and isinstance(app, App):
         paths = ", ".join(f"spec.{path}" for path in invalid)
         app = Problem(
             reasons.TrainingReason.INVALID_SPEC, f"This release cannot read {paths}. Correct the manifest."
         )
-    status, created = training_api.read_status(resource.get("status")), metadata.get("creationTimestamp")
+    status, created = run.status, metadata.get("creationTimestamp")
     run_created_at = status.run.created_at.timestamp() if status.run else 0.0
     return Training(
         namespace=metadata.get("namespace") or "default",
         name=metadata["name"],
-        uid=metadata["uid"],
+        uid=run.id,
         generation=int(metadata.get("generation", 1)),
         spec=spec,
         status=status,
         app=app,
         created_at=run_created_at or (moment(created) if created else 0.0),
-        object_uid=metadata.get("objectUid") or metadata["uid"],
+        object_uid=run.object_uid,
         evaluates=evaluated_model(resource),
         creator=_creator(metadata, spec),
         queue_labels=queues.labels_in(metadata.get("labels")),
@@ -402,7 +407,7 @@ def left_message(name: str) -> str:
     )
 
 
-def cluster_of(
+def read_cluster(
     edge_cluster: cluster_api.ClusterView,
     connected: bool,
     disconnected_at: float | None,

@@ -151,7 +151,7 @@ def _next_run_blocked(training: snapshot.Training) -> list[dict[str, Any]]:
 
 
 def _spec_digest(training: snapshot.Training) -> str | None:
-    return runs.digest(training.spec) if runs.counts(training.spec) else None
+    return runs.digest(training.spec) if runs.retrains_on_change(training.spec) else None
 
 
 def _app(snap: snapshot.Snapshot) -> training_api.AppStatus | None:

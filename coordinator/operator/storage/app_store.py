@@ -14,7 +14,7 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
-from coordinator.operator.planning import prerequisites, snapshot
+from coordinator.operator.planning import prerequisites, run_identity, snapshot
 from federation.api import reasons, sentences
 from federation.api import training as training_api
 from federation.apps import bundle, config, errors, lock_summary
@@ -121,8 +121,8 @@ class Apps:
 
         Raises: KubernetesError, but only for a training that has not started.
         """
-        metadata, status = resource["metadata"], training_api.read_status(resource.get("status"))
-        uid, generation = metadata["uid"], int(metadata.get("generation", 1))
+        run = run_identity.read_run(resource)
+        uid, status, generation = run.id, run.status, int(resource["metadata"].get("generation", 1))
         cached = self._cache.get(uid)
         has_journal_of_another_app = prerequisites.has_journal_of_another_app(status)
         resolved: snapshot.App | snapshot.Problem | None
@@ -196,7 +196,7 @@ class Apps:
         path = self.bundles.path(digest)
         data = None if path is None else await asyncio.to_thread(path.read_bytes)
         if (data is None or bundle.digest(data) != digest) and self._read_copy is not None:
-            data = await self._read_copy(_namespace(resource), resource["metadata"]["uid"])
+            data = await self._read_copy(_namespace(resource), run_identity.read_run(resource).id)
         if data is None or bundle.digest(data) != digest:
             return None
         validated = await asyncio.to_thread(self._validate, data, "the hub's copy", spec)

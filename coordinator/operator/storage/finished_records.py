@@ -1,4 +1,4 @@
-"""Names and reads the ConfigMap in which the hub records a completed training; see `ttl_controller`."""
+"""Names and reads the ConfigMap in which the hub records a completed training; see `final_statuses`."""
 
 from __future__ import annotations
 

@@ -18,24 +18,23 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import run_identity, runs, snapshot
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
 from federation.api import training as training_api
 from federation.kube import errors, round_history, stores
-from federation.models.training_view import Training
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
 
 PREFIX = "hanse-training-"
 
-_ORIGIN = (runs.ORIGINAL_UID, runs.ORIGINAL_CREATED_AT)
+_ORIGIN = (run_identity.ORIGINAL_UID, run_identity.ORIGINAL_CREATED_AT)
 """What a restored object takes from its record. A record of version 0.5.0 lacks the time."""
 
 
 class Records:
-    """The records of one hub. Trainings are passed as `runs.of_run` returns them."""
+    """The records of one hub."""
 
     def __init__(self, store: stores.Store, hub_namespace: str) -> None:
         self._store = store
@@ -44,15 +43,16 @@ class Records:
         """By training: what its record was last compared with."""
         self._deleted: set[stores.Key] = set()
 
-    async def reconcile(self, training: stores.Object) -> stores.Object | None:
+    async def reconcile(self, run: run_identity.Run) -> stores.Object | None:
         """Return the object with its new status if it was restored. Otherwise update its record.
 
         Raises: KubernetesError, so that the training does not start before this is known.
         """
-        key, metadata, status = stores.key_of(training), training["metadata"], Training(training).status
+        training, status = run.resource, run.status
+        key, metadata = stores.key_of(training), training["metadata"]
         has_results = status.started_at is not None or snapshot.is_over(status)
         phase = status.phase if has_results else ""
-        state = metadata["uid"], metadata[runs.OBJECT_UID], metadata.get("generation"), phase
+        state = run.id, run.object_uid, metadata.get("generation"), phase
         if self._recorded.get(key) == state:
             return None
         try:
@@ -64,7 +64,7 @@ class Records:
         if record is not None and _belongs_to(record, training):
             data = record["data"]
             await adopt_history(self._store, training, data["objectUid"])
-            if data["originalUid"] != runs.original_uid(training):
+            if data["originalUid"] != run.original_uid:
                 saved = status.stored() if status.phase else json.loads(data["status"])
                 restored = for_generation(saved, metadata["generation"])
                 restored |= {key: data[key] for key in _ORIGIN if key in data}
@@ -72,15 +72,15 @@ class Records:
                 return await self._store.replace_status(*key, restored, stores.version_of(training))
         if has_results or record is not None:
             try:
-                await self._write(training, record)
+                await self._write(run, record)
             except errors.KubernetesError as error:
-                _log.warning("training not recorded for backups", uid=metadata["uid"], error=str(error))
+                _log.warning("training not recorded for backups", uid=run.id, error=str(error))
                 if not isinstance(error, errors.Invalid | errors.Forbidden):
                     return None
         self._recorded[key] = state
         return None
 
-    def deleted(self, key: stores.Key) -> None:
+    def on_training_deleted(self, key: stores.Key) -> None:
         self._deleted.add(key)
 
     async def prune(self) -> None:
@@ -96,16 +96,16 @@ class Records:
         digest = hashlib.sha256(f"{training.namespace}/{training.name}".encode()).hexdigest()
         return stores.Key("ConfigMap", f"{PREFIX}{digest[:32]}", self._namespace)
 
-    async def _write(self, training: stores.Object, record: stores.Object | None) -> None:
-        key = stores.key_of(training)
+    async def _write(self, run: run_identity.Run, record: stores.Object | None) -> None:
+        key = stores.key_of(run.resource)
         record = record or await self._store.create(cluster_objects.manifest(self._key(key), "restore"))
         data = {
             "training": f"{key.namespace}/{key.name}",
             "recordUid": record["metadata"]["uid"],
-            "objectUid": training["metadata"][runs.OBJECT_UID],
-            **runs.origin(training),
-            "specDigest": spec_digest(training),
-            "status": json.dumps(Training(training).status.stored(), sort_keys=True),
+            "objectUid": run.object_uid,
+            **run.describe_origin(),
+            "specDigest": spec_digest(run.resource),
+            "status": json.dumps(run.status.stored(), sort_keys=True),
         }
         if data != record.get("data"):
             await self._store.patch(*self._key(key), {"data": data})
@@ -117,7 +117,7 @@ def _belongs_to(record: stores.Object, training: stores.Object) -> bool:
     if not data:  # its first write was interrupted
         return False
     is_copy = data["recordUid"] != record["metadata"]["uid"] and data["specDigest"] == spec_digest(training)
-    return bool(is_copy or data["objectUid"] == training["metadata"][runs.OBJECT_UID])
+    return bool(is_copy or data["objectUid"] == training["metadata"]["uid"])
 
 
 def spec_digest(training: Mapping[str, Any]) -> str:
@@ -131,9 +131,8 @@ def for_generation(status: Mapping[str, Any], generation: int) -> dict[str, Any]
 
 
 def owner_reference(owner: Mapping[str, Any]) -> dict[str, str]:
-    metadata = owner["metadata"]
-    uid = metadata.get(runs.OBJECT_UID) or metadata["uid"]
-    return {"apiVersion": meta.API_VERSION, "kind": owner["kind"], "name": metadata["name"], "uid": uid}
+    name, uid = owner["metadata"]["name"], owner["metadata"]["uid"]
+    return {"apiVersion": meta.API_VERSION, "kind": owner["kind"], "name": name, "uid": uid}
 
 
 async def adopt_history(store: stores.Store, training: stores.Object, former_uid: str) -> None:

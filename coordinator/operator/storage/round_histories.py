@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final, Protocol
 
-from coordinator.operator.planning import runs
+from coordinator.operator.planning import run_identity
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
 from federation.kube import errors, stores
@@ -236,7 +236,7 @@ class ConfigMaps:
             self._objects[place] = place
             with contextlib.suppress(errors.NotFound):
                 resource = await self._api.get("FederatedTraining", place.name, place.namespace)
-                if runs.uid(resource) == place.uid:
+                if run_identity.read_run(resource).id == place.uid:
                     self._objects[place] = dataclasses.replace(place, uid=resource["metadata"]["uid"])
         return self._objects[place]
 

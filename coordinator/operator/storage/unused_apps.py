@@ -31,7 +31,7 @@ class UnusedApps:
         self._trainings = trainings
         self._due: asyncio.Queue[tuple[float, stores.Key]] = asyncio.Queue()
 
-    def training_deleted(self, resource: stores.Object) -> None:
+    def on_training_deleted(self, resource: stores.Object) -> None:
         training = Training(resource)
         if name := training.app_config_map:
             due_at = asyncio.get_running_loop().time() + GRACE_SECONDS

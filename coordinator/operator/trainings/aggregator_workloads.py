@@ -42,7 +42,7 @@ this delays others.
 STORING_SECONDS = 60.0
 """How long an aggregator may take to store its last model when the training is stopped."""
 
-_RESUMES = frozenset({desired.Stage.SUSPENDED, desired.Stage.NOT_ACCEPTED, desired.Stage.WAITING})
+_PAUSED_STAGES = frozenset({desired.Stage.SUSPENDED, desired.Stage.NOT_ACCEPTED, desired.Stage.WAITING})
 """Stages in which an aggregator ends and is later resumed from its journal. This end is not a failure."""
 
 CLOCKS_DIFFER_SECONDS = 60.0
@@ -128,7 +128,7 @@ class Workloads:
         self._on_change = on_change
         self._processes: dict[str, aggregator_state.Process] = {}
         self._running: set[str] = set()
-        self._ending: set[asyncio.Task[None]] = set()
+        self._background_tasks: set[asyncio.Task[None]] = set()
         self._sweeping: set[str] = set()
         self._disruptions: dict[str, str] = {}
         """Why `end_all` has stopped workloads, by name."""
@@ -142,7 +142,7 @@ class Workloads:
         """Return a training's aggregator, if there is one."""
         return self._processes.get(uid)
 
-    def observed(self, training: snapshot.Training) -> snapshot.Aggregator:
+    def read_state(self, training: snapshot.Training) -> snapshot.Aggregator:
         """Return the state of a training's aggregator for the planner."""
         uid, process = training.uid, self.find(training.uid)
         left = None if process is None or process.exit is None else process.exit.finished
@@ -158,7 +158,7 @@ class Workloads:
             training, process, left, reported, has_reported=has_reported, now=self._now()
         )
 
-    def reconnect_deadline(self, training: snapshot.Training) -> float:
+    def find_reconnect_deadline(self, training: snapshot.Training) -> float:
         """Return until when to wait for the reports of an aggregator that was taken over, in Unix seconds.
 
         Only after it has connected can it receive the order to store its model and to end.
@@ -179,7 +179,7 @@ class Workloads:
     async def apply(
         self, training: snapshot.Training, plan: desired.DesiredState, restart_at: float | None
     ) -> bool:
-        """Start or stop the aggregator as planned. Return whether an existing one was found."""
+        """Start or stop the aggregator as planned. Return whether one was started or adopted."""
         process = self.find(training.uid)
         clusters = sum(membership.placed or membership.is_queued for membership in plan.members)
         if plan.aggregator_wanted:
@@ -195,9 +195,9 @@ class Workloads:
             elif restart_at is not None and restart_at <= self._now():
                 number = self._sessions.observed(training.uid).progress.round
                 await self.restart(process, training, clusters, number)
-        elif process is not None and self.reconnect_deadline(training) <= self._now():
+        elif process is not None and self.find_reconnect_deadline(training) <= self._now():
             if process.terminating is None:
-                process.suspended = plan.stage in _RESUMES
+                process.suspended = plan.stage in _PAUSED_STAGES
             has_rounds = self._sessions.observed(training.uid).progress.round > 0
             storing = plan.stage is desired.Stage.STOPPING and has_rounds
             self.terminate(process, max(self._stop_grace_seconds, STORING_SECONDS if storing else 0.0))
@@ -256,7 +256,7 @@ class Workloads:
             ended, process.exit = process.exit or self._exits.pop(name, None), None
             if ended is not None and _ends_training(ended):
                 self._adopt_ended(process, training, ended)
-            elif await self._runs(name):
+            elif await self._is_running(name):
                 self._adopt(process, training)
             elif prerequisites.why_not_startable(training.app) is not None:
                 del self._processes[training.uid]  # the training waits for its app, and the status shows that
@@ -345,23 +345,23 @@ class Workloads:
                 process.waited_seconds += 0.1
             await self._stop(workload_name(process.uid))
 
-        process.terminating = self._in_background(work(), process.uid)
+        process.terminating = self._run_in_background(work(), process.uid)
 
     def drop(self, process: aggregator_state.Process) -> None:
-        """It has ended, and its record is no longer needed."""
+        """Forget an aggregator that has ended."""
         if self._processes.get(process.uid) is process:
             del self._processes[process.uid]
             self._sessions.forget(process.uid)
 
     def forget(self, uid: str, cleanup: runtimes.Workload | None = None) -> None:
-        """Its training was deleted. Stop it now, then run `cleanup`, which deletes its journal."""
+        """Stop the aggregator of a deleted training now. Then run `cleanup`, which deletes its journal."""
         process = self._processes.pop(uid, None)
         self._exits.pop(workload_name(uid), None)
         self._sessions.forget(uid)
         if process is not None:
             self.terminate(process, 0.0)
         if cleanup is not None:
-            self._in_background(
+            self._run_in_background(
                 self._clean_up(cleanup, None if process is None else process.terminating), uid
             )
 
@@ -388,7 +388,7 @@ class Workloads:
             if name.startswith(NAME_PREFIX):
                 _log.info("aggregator that is not wanted is ended", workload=name)
                 self._sweeping.add(name)
-                self._in_background(self._stop(name))
+                self._run_in_background(self._stop(name))
 
     async def watch(self) -> None:
         """Follow the runtime's events until it is closed."""
@@ -421,16 +421,16 @@ class Workloads:
                     self._cleanups.ended(event)
                 elif process is not None and process.ran and not process.launching:
                     # Run this in the background, so that reports about other workloads are not delayed.
-                    self._in_background(self._exited_after_drain(process, event), process.uid)
+                    self._run_in_background(self._on_exit_after_drain(process, event), process.uid)
                 elif process is not None and not process.launching:
-                    self._exited(process, event)
+                    self._on_exit(process, event)
                 elif process is not None:
                     _log.info("aggregator before this one is gone", uid=process.uid)
                 elif self._runtime.durable:
-                    self._exits[event.name] = exit_of(event)
+                    self._exits[event.name] = read_exit(event)
             elif isinstance(event, runtimes.Waiting) and event.name.startswith(CLEANUP_PREFIX):
                 if event.lacks_claim:
-                    self._in_background(self._cleanups.give_up(event.name))
+                    self._run_in_background(self._cleanups.give_up(event.name))
             elif isinstance(event, runtimes.Waiting):
                 self._waits[event.name] = snapshot.Problem(event.reason, event.message)
                 if process is not None:
@@ -443,18 +443,18 @@ class Workloads:
                     process.waiting, process.began_at = None, self._now()
             self._on_change(process.uid if process is not None else event.name.removeprefix(NAME_PREFIX))
 
-    async def _exited_after_drain(self, process: aggregator_state.Process, event: runtimes.Exited) -> None:
+    async def _on_exit_after_drain(self, process: aggregator_state.Process, event: runtimes.Exited) -> None:
         await self._sessions.drained(process.uid, DRAIN_SECONDS)
-        self._exited(process, event)
+        self._on_exit(process, event)
 
-    def _exited(self, process: aggregator_state.Process, event: runtimes.Exited) -> None:
-        process.exit, process.ended_at, process.waiting = exit_of(event), self._now(), None
+    def _on_exit(self, process: aggregator_state.Process, event: runtimes.Exited) -> None:
+        process.exit, process.ended_at, process.waiting = read_exit(event), self._now(), None
         process.restarts = process.restarts.after(process.ended_at - process.began_at)
         if process.adopted_at is not None and not _ends_training(process.exit):
             self.drop(process)  # it was stopped for a pause that is over, so the next one starts
         _log.info("aggregator ended", uid=process.uid, reason=process.exit.description)
 
-    async def _runs(self, name: str) -> bool:
+    async def _is_running(self, name: str) -> bool:
         if not self._runtime.durable:
             return False
         return name in self._running or any(workload.name == name for workload in await self._runtime.list())
@@ -488,18 +488,18 @@ class Workloads:
                 await asyncio.sleep(REFUSED_SECONDS)
                 self._sweeping.discard(name)
 
-    def _in_background(self, work: Coroutine[Any, Any, None], uid: str = "") -> asyncio.Task[None]:
+    def _run_in_background(self, work: Coroutine[Any, Any, None], uid: str = "") -> asyncio.Task[None]:
         task = asyncio.create_task(work)
-        self._ending.add(task)
-        task.add_done_callback(functools.partial(self._ended, uid))
+        self._background_tasks.add(task)
+        task.add_done_callback(functools.partial(self._on_task_done, uid))
         return task
 
-    def _ended(self, uid: str, task: asyncio.Task[None]) -> None:
-        self._ending.discard(task)
+    def _on_task_done(self, uid: str, task: asyncio.Task[None]) -> None:
+        self._background_tasks.discard(task)
         self._on_change(uid)
 
 
-def exit_of(event: runtimes.Exited) -> snapshot.Exit:
+def read_exit(event: runtimes.Exited) -> snapshot.Exit:
     """Return how an aggregator ended, for the planner."""
     how = f"signal {event.signal}" if event.signal else f"exit status {event.exit_code}"
     finished = final_report.read(event.termination_message) if event.termination_message else None
@@ -533,7 +533,7 @@ def workload_name(uid: str) -> str:
     return f"{NAME_PREFIX}{uid}"[: runtimes.MAXIMUM_NAME_LENGTH].rstrip("-")
 
 
-def configuration(
+def build_config(
     training: snapshot.Training,
     clusters: int,
     settings: hub_config.CoordinatorConfig,
@@ -573,7 +573,7 @@ def configuration(
     )
 
 
-def first_model_of(training: snapshot.Training) -> config.FirstModel | None:
+def locate_first_model(training: snapshot.Training) -> config.FirstModel | None:
     """Return where the aggregator finds its first model; None for the app's own, or if it has a copy."""
     first = training.first_model
     if first is None:
@@ -583,7 +583,7 @@ def first_model_of(training: snapshot.Training) -> config.FirstModel | None:
     )
 
 
-def resources_of(training: snapshot.Training) -> runtimes.Resources:
+def read_resources(training: snapshot.Training) -> runtimes.Resources:
     """Return the requests and limits of the training's aggregator."""
     resources = training.spec.server.resources
     return runtimes.Resources(resources.requests, resources.limits)

@@ -199,7 +199,7 @@ class PodLauncher:
             if packed is None:
                 raise runtimes.WorkloadNotStarted(name, f"the app {training.app.digest} is not stored")
             blobs[APP] = await asyncio.to_thread(packed.read_bytes)
-        settings = aggregator_workloads.configuration(
+        settings = aggregator_workloads.build_config(
             training,
             clusters,
             self.settings,
@@ -229,7 +229,7 @@ class PodLauncher:
             directory=CONFIGURATION,
             environment={**self.tracing, **aggregator_workloads.ENVIRONMENT, "HOME": str(WORK)},
             files={"aggregator.json": settings.model_dump_json(indent=1).encode()},
-            resources=aggregator_workloads.resources_of(training),
+            resources=aggregator_workloads.read_resources(training),
             image=self.images.choose(training.spec),
             pod=runtimes.Pod(
                 namespace=training.namespace,
@@ -421,7 +421,7 @@ def _history_of(uid: str) -> dict[str, Any]:
 def _first_model(
     training: snapshot.Training, store: prerequisites.FirstModelStore | None
 ) -> config.FirstModel | None:
-    first_model = aggregator_workloads.first_model_of(training)
+    first_model = aggregator_workloads.locate_first_model(training)
     if first_model is None or store is None:
         return None
     credentials = pathlib.Path(FIRST_CREDENTIALS) if store.secret else None

@@ -46,7 +46,7 @@ class Launcher:
         await asyncio.to_thread(self.issuer.write_credentials, credentials, identity)
         assert isinstance(training.app, snapshot.App)
         volume = training.spec.server.data
-        aggregator_config = aggregator_workloads.configuration(
+        aggregator_config = aggregator_workloads.build_config(
             training,
             clusters,
             self.settings,
@@ -59,7 +59,7 @@ class Launcher:
             model_store=self._model_store(training.spec.model.store or ""),
             data_directory=pathlib.Path(volume.path) if volume and volume.path else None,
             interim_models=self.settings.interim_models,
-            first_model=aggregator_workloads.first_model_of(training),
+            first_model=aggregator_workloads.locate_first_model(training),
             logs_client_output=False,
         )
         return runtimes.Workload(
@@ -72,7 +72,7 @@ class Launcher:
                 **aggregator_workloads.ENVIRONMENT,
             },
             files={"aggregator.json": aggregator_config.model_dump_json(indent=1).encode()},
-            resources=aggregator_workloads.resources_of(training),
+            resources=aggregator_workloads.read_resources(training),
         )
 
     async def renew(self, training: snapshot.Training) -> None:

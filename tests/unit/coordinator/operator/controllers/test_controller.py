@@ -15,7 +15,7 @@ import pytest
 from coordinator.aggregator import final_report
 from coordinator.aggregator.hub_messages import ClusterProgress, Progress
 from coordinator.aggregator.rounds import round_rules
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import cluster_reconciler
 from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.trainings import aggregator_state, aggregator_workloads, exports
 from federation.kube import errors, stores
@@ -86,22 +86,22 @@ async def test_an_edge_lacks_no_data_set_before_its_list_is_seen(scene: Scene) -
 async def test_nothing_to_do_is_nothing_done(scene: Scene) -> None:
     """A settled federation plans nothing for an hour and writes nothing when it is asked to look again."""
     await scene.apply()
-    planned, change_count = scene.controller.reconciled, len(scene.changes)
+    planned, change_count = scene.controller.passes, len(scene.changes)
     await asyncio.sleep(3600)
-    assert scene.controller.reconciled == planned
+    assert scene.controller.passes == planned
     await scene.notify()
-    assert (scene.controller.reconciled, len(scene.changes)) == (planned + 1, change_count)
+    assert (scene.controller.passes, len(scene.changes)) == (planned + 1, change_count)
 
 
 async def test_a_burst_is_planned_once(scene: Scene) -> None:
     """Many notifications within a moment cost one plan."""
     await scene.apply()
-    planned = scene.controller.reconciled
+    planned = scene.controller.passes
     for _ in range(100):
         scene.controller.notify()
         await asyncio.sleep(0)
     await scene.settle()
-    assert scene.controller.reconciled == planned + 1
+    assert scene.controller.passes == planned + 1
 
 
 async def test_a_change_plans_what_it_concerns(scene: Scene) -> None:
@@ -138,14 +138,14 @@ async def test_a_heartbeat_plans_nothing(scene: Scene) -> None:
     """Hundreds of clusters write down that they were heard; what they offer is news."""
     await scene.apply()
     key = stores.Key("EdgeCluster", "zurich")
-    planned = scene.controller.reconciled
+    planned = scene.controller.passes
     status = (await scene.store.get(*key))["status"] | {"lastHeartbeatAt": "2026-06-01T00:00:00Z"}
     await scene.store.replace_status(*key, status)
     await scene.settle()
-    assert scene.controller.reconciled == planned
+    assert scene.controller.passes == planned
     await scene.store.replace_status(*key, status | {"datasets": []})
     await scene.settle()
-    assert scene.controller.reconciled > planned
+    assert scene.controller.passes > planned
 
 
 async def test_trainings_that_are_over_cost_little() -> None:
@@ -676,9 +676,9 @@ async def test_the_session_of_a_member_that_was_deleted_ends(scene: Scene) -> No
     """The agent may connect again, because another EdgeCluster of this name has no state of it yet."""
     await scene.store.delete("EdgeCluster", "zurich")
     await scene.cluster("zurich")
-    await asyncio.sleep(controller.RECREATION_SECONDS / 2)
+    await asyncio.sleep(cluster_reconciler.RECREATION_SECONDS / 2)
     assert scene.edges.ended_sessions == []
-    await asyncio.sleep(controller.RECREATION_SECONDS)
+    await asyncio.sleep(cluster_reconciler.RECREATION_SECONDS)
     assert scene.edges.ended_sessions == [("zurich", True)]
 
 
@@ -795,7 +795,7 @@ async def test_the_oldest_finished_trainings_go() -> None:
             "conditions": [{"type": "Completed", "status": "True", "reason": "AllRoundsDone"}],
         }
         await scene.store.replace_status(*stores.Key(KEY.kind, name, KEY.namespace), ended)
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await scene.settle()
     left = [resource["metadata"]["name"] for resource in (await scene.store.list(KEY.kind)).items]
     assert sorted(left) == ["hospitals", "old-3"]
@@ -846,7 +846,7 @@ async def test_what_an_earlier_hub_knew_is_not_forgotten_when_its_aggregator_had
     ):
         scene.runtime.happened.put_nowait(event)
     scene.changes.clear()
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await scene.settle()
     work.cancel()
     with contextlib.suppress(asyncio.CancelledError):
@@ -880,7 +880,7 @@ async def succeeded(
     )
     scene.runtime.happened.put_nowait(runtimes.Started(AGGREGATOR, "1"))
     scene.apps.app = app or scene.apps.app
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await scene.settle()
     yield scene
     work.cancel()
@@ -1074,7 +1074,7 @@ async def test_a_training_that_is_deleted_while_it_is_planned_holds_no_place() -
 
     apps = SlowApps()
     scene = Scene(apps=apps)
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     for name in ("budapest", "zurich"):
         await scene.cluster(name, maximum_trainings=1)
     await scene.apply()
@@ -1124,7 +1124,7 @@ async def test_an_aggregator_that_cannot_be_removed_is_not_asked_for_without_a_p
         return (runtimes.RunningWorkload("aggregator-uid-9", "pod"),)
 
     scene.runtime.durable, scene.runtime.list = True, found  # type: ignore[method-assign]
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await asyncio.sleep(60)
     work.cancel()
     await asyncio.gather(work, return_exceptions=True)

@@ -23,7 +23,7 @@ async def waits(plans, *, clusters, changes_every=None):
         change()
     seconds = []
     for _ in range(plans):
-        debouncer.planned(PLAN_SECONDS, clusters)
+        debouncer.begin_delay(PLAN_SECONDS, clusters)
         began = loop.time()
         await debouncer.wait(changed)
         seconds.append(loop.time() - began)

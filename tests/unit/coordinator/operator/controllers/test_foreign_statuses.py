@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.operator.planning import model_metrics, runs, snapshot, status_metrics
+from coordinator.operator.planning import model_metrics, run_identity, snapshot, status_metrics
 from tests.fakes import controller_scene, foreign_statuses, resources
 
 KEY = controller_scene.KEY
@@ -61,6 +61,6 @@ async def test_the_hub_continues_with_any_status(scene: Scene, status: dict[str,
 async def test_a_status_is_read_once_for_each_version(scene: Scene) -> None:
     """With a thousand clusters, reading takes milliseconds."""
     await scene.apply()
-    known = runs.of_run(await scene.store.get(*KEY))
-    repeated = runs.of_run(await scene.store.get(*KEY), known)
-    assert snapshot.training_of(repeated, snapshot.App()).status is known["status"]
+    known = run_identity.read_run(await scene.store.get(*KEY))
+    repeated = run_identity.read_run(await scene.store.get(*KEY), known)
+    assert snapshot.read_training(repeated, snapshot.App()).status is known.status

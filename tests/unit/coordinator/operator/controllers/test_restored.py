@@ -36,7 +36,7 @@ async def hub(
     await scene.cluster("budapest")
     await scene.cluster("zurich")
     await restore(scene, backup, with_status=with_status)
-    work = asyncio.create_task(scene.controller.run())
+    work = asyncio.create_task(scene.controller.run(scene.store))
     await scene.settle()
     try:
         yield scene

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from coordinator.aggregator import final_report, hub_messages
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import work_queue
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import cluster_objects, finished_records
 from coordinator.operator.trainings import exports
@@ -69,7 +69,7 @@ async def test_a_record_that_cannot_be_read_is_waited_for(scene: Scene) -> None:
     await scene.apply()
     assert scene.runtime.starts == 0
     scene.store.before = allowing
-    await asyncio.sleep(controller.RETRY_SECONDS)
+    await asyncio.sleep(work_queue.RETRY_SECONDS)
     await train(scene)
 
 

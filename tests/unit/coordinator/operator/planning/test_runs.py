@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import scene
 
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import run_identity, runs, snapshot
 from federation.api.training import read_status
 from tests.fakes import specs
 
@@ -32,7 +32,7 @@ def test_what_changes_decides(before: dict[str, Any], after: dict[str, Any], due
     ended = scene.training(spec=before | {"stop": True})
     status = scene.rendered(scene.snap(training=ended))
     trained = dataclasses.replace(ended, spec=specs.spec(**before))
-    if runs.counts(trained.spec):
+    if runs.retrains_on_change(trained.spec):
         status["specDigest"] = runs.digest(trained.spec)
     changed = dataclasses.replace(ended, generation=4, status=read_status(status), spec=specs.spec(**after))
     assert runs.is_due(changed) is due
@@ -41,15 +41,15 @@ def test_what_changes_decides(before: dict[str, Any], after: dict[str, Any], due
 def test_each_run_has_a_uid_of_its_own() -> None:
     """It is the same for every hub, and the first run has that of the object, as in earlier releases."""
     training: dict[str, Any] = {"metadata": {"name": "hospitals", "uid": "5f0e"}}
-    first = runs.of_run(training)
-    assert first["metadata"]["uid"] == "5f0e"
+    first = run_identity.read_run(training)
+    assert first.id == "5f0e"
     status = runs.next_status(read_status({}), scene.NOW)
-    second = runs.of_run(training | {"status": status.stored()})
-    third = runs.of_run(training | {"status": runs.next_status(status, scene.NOW).stored()})
-    uids = [resource["metadata"]["uid"] for resource in (first, second, third)]
+    second = run_identity.read_run(training | {"status": status.stored()})
+    third = run_identity.read_run(training | {"status": runs.next_status(status, scene.NOW).stored()})
+    uids = [run.id for run in (first, second, third)]
     assert len(set(uids)) == 3
-    assert runs.of_run(second) == second
-    assert second["metadata"][runs.OBJECT_UID] == "5f0e"
+    assert run_identity.read_run(second.resource) == second
+    assert second.object_uid == second.resource["metadata"]["uid"] == "5f0e"
     assert snapshot.moment(status.stored()["run"]["createdAt"]) == scene.NOW
 
 

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import dataclasses
 import pathlib
+import types
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
@@ -42,8 +43,13 @@ class HubWithApp:
         self.copy: bytes | None = None
         self.refused: snapshot.Problem | None = None
         self.lives = 0
-        self.scene = controller_scene.Scene(apps=self._apps())
-        self.work = asyncio.create_task(self.scene.controller.run())
+        self.apps = self._apps()
+        current_apps = types.SimpleNamespace(
+            resolve=lambda resource, started: self.apps.resolve(resource, started=started),
+            forget=lambda uid: self.apps.forget(uid),
+        )
+        self.scene = controller_scene.Scene(apps=current_apps)
+        self.work = asyncio.create_task(self.scene.controller.run(self.scene.store))
 
     def _apps(self) -> app_store.Apps:
         self.lives += 1
@@ -94,7 +100,7 @@ class HubWithApp:
 
     async def forget(self) -> None:
         """Another hub, without the files of the one before."""
-        self.scene.controller._apps = self._apps()
+        self.apps = self._apps()
         await self.look()
 
     async def condition(self, type_: str) -> dict[str, Any]:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.operator.planning import runs
+from coordinator.operator.planning import run_identity, runs
 from coordinator.operator.storage import round_histories
 from federation.api.training import read_status
 from federation.kube import client
@@ -116,7 +116,7 @@ async def test_the_history_of_a_later_run_replaces_that_of_the_first(api: client
     await histories.complete(place)
     status = runs.next_status(read_status({}), 0.0).manifest(defaults=False)
     training = await api.replace_status("FederatedTraining", place.name, place.namespace, status)
-    later = dataclasses.replace(place, uid=runs.uid(training))
+    later = dataclasses.replace(place, uid=run_identity.read_run(training).id)
     assert later != place
     await histories.add(later, rounds(1, 2))
     await histories.complete(later)

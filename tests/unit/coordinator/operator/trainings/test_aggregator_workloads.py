@@ -210,16 +210,19 @@ async def test_one_that_could_not_begin_says_what_was_the_matter() -> None:
     ended = runtimes.Exited(
         NAME, final_report.UNREADABLE, None, (), final_report.NOT_NOW, "Stale file handle"
     )
-    obstacle = aggregator_workloads.exit_of(ended).not_now
+    obstacle = aggregator_workloads.read_exit(ended).not_now
     assert obstacle is not None
     assert obstacle.message.endswith("every 20 seconds. It said: Stale file handle.")
     words = dataclasses.replace(ended, termination_message=final_report.write(WORDS))
-    assert (aggregator_workloads.exit_of(words).not_now, aggregator_workloads.exit_of(words).finished) == (
+    assert (
+        aggregator_workloads.read_exit(words).not_now,
+        aggregator_workloads.read_exit(words).finished,
+    ) == (
         None,
         WORDS,
     )
     own = dataclasses.replace(ended, exit_code=1)
-    assert aggregator_workloads.exit_of(own).not_now is None
+    assert aggregator_workloads.read_exit(own).not_now is None
 
 
 async def test_one_that_ended_for_a_pause_is_started_again(scene: Scene) -> None:
@@ -260,14 +263,14 @@ async def test_a_queued_aggregator_is_taken_over_gets_a_certificate_and_follows_
     watching = asyncio.create_task(scene.workloads.watch())
     await asyncio.sleep(1)
     await scene.workloads.take_over(TRAINING, over=False)
-    aggregator = scene.workloads.observed(TRAINING)
+    aggregator = scene.workloads.read_state(TRAINING)
     assert (aggregator.waiting.reason, aggregator.restart_at) == ("WaitingForQuota", None)
     without_clusters = desired.plan(snapshot.Snapshot(TRAINING, (), {}, aggregator, 5000.0))
     plan = dataclasses.replace(without_clusters, stage=desired.Stage.STARTING)
     for _ in range(2):
         await scene.workloads.apply(TRAINING, plan, None)
     assert (scene.renewed, scene.launched) == (["u1"], 1)
-    assert scene.workloads.observed(TRAINING).renew_at == 5600.0
+    assert scene.workloads.read_state(TRAINING).renew_at == 5600.0
     moved = dataclasses.replace(TRAINING, queue_labels={"kueue.x-k8s.io/queue-name": "night"})
     await scene.workloads.apply(moved, plan, None)
     assert scene.launched == 2

@@ -49,7 +49,7 @@ def test_the_next_aggregator_counts_on() -> None:
     training = snapshot.Training(
         "cardiology", "hospitals", "u1", 1, specs.spec(), read_status(status), snapshot.App("sha256:0")
     )
-    settings = aggregator_workloads.configuration(
+    settings = aggregator_workloads.build_config(
         training,
         1,
         SETTINGS,
