@@ -19,6 +19,7 @@ import safetensors.numpy
 from federation.analytics.reader import notation
 from federation.api import reasons, validation
 from federation.api import training as training_api
+from federation.api.reasons import TrainingPhase
 from federation.apps import comparison as comparison_app
 from federation.apps.comparison.dataset_statistics import cells, comparison, grouping, stability
 from federation.models import data_use, model_store, training_status
@@ -104,7 +105,7 @@ async def on_hub(session: Session, training: training_api.FederatedTraining, tim
     for manifest in objects:
         await applying.apply_as_user(session, manifest)
     ended = await trainings.follow(session, name, timeout)
-    if ended.phase != "Completed":
+    if ended.phase != TrainingPhase.COMPLETED:
         cause = failure_report.in_one_line(training_status.explanation(ended.status).message, ended.clusters)
         raise Failed(f"{name}: {ended.phase}: {cause}")
     document = await _document(session, ended)

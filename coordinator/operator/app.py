@@ -12,7 +12,7 @@ import signal
 import sys
 from collections.abc import AsyncIterator
 
-from coordinator.operator import config, local_hub
+from coordinator.operator import config, listeners, local_hub
 from federation.trust import tls  # before grpc
 
 from coordinator.operator import server, suspension  # isort: skip
@@ -26,7 +26,7 @@ _log = logs.get_logger(__name__)
 async def serve(settings: config.CoordinatorConfig) -> None:
     """Run a coordinator until SIGTERM, SIGINT, or the end of its parent process.
 
-    Raises: StartFailure, ManifestError; on Kubernetes also LeaseLost and KubernetesError.
+    Raises: StartError, ManifestError; on Kubernetes also LeaseLost and KubernetesError.
     """
     loop = asyncio.get_running_loop()
     shutdown = asyncio.Event()
@@ -66,7 +66,7 @@ async def _serve_processes(settings: config.CoordinatorConfig, shutdown: asyncio
 
 @contextlib.asynccontextmanager
 async def _metrics(listen: str, hub: server.Coordinator) -> AsyncIterator[None]:
-    """Serve the hub's metrics at this address; nothing without one. Raises: StartFailure."""
+    """Serve the hub's metrics at this address; nothing without one. Raises: StartError."""
     if not listen:
         yield
         return
@@ -76,7 +76,7 @@ async def _metrics(listen: str, hub: server.Coordinator) -> AsyncIterator[None]:
     try:
         await served.start()
     except OSError as error:
-        raise server.StartFailure(f"cannot serve metrics at {listen}: {error.strerror or error}") from error
+        raise listeners.StartError(f"cannot serve metrics at {listen}: {error.strerror or error}") from error
     try:
         yield
     finally:
@@ -101,7 +101,7 @@ def main(config_path: pathlib.Path) -> int:
     logs.configure("coordinator", settings.log_level)
     try:
         asyncio.run(serve(settings))
-    except (server.StartFailure, errors.ManifestError) as error:
+    except (listeners.StartError, errors.ManifestError) as error:
         _log.error("coordinator not started", error=str(error))
         return 2
     except (leases.LeaseLost, kube_errors.KubernetesError) as error:

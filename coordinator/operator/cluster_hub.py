@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime
 
-from coordinator.operator import ca_rotator, config, health, server
+from coordinator.operator import ca_rotator, config, health, listeners, server
 from coordinator.operator.controllers import informer
 from coordinator.operator.enrollment import ca_start, token_store
 from coordinator.operator.model_services import reconciler, service_objects
@@ -55,11 +55,11 @@ async def serve(
 
     on_leading: called with the hub when it starts to act.
 
-    Raises: StartFailure, LeaseLost, KubernetesError. An unreachable API server raises no error.
+    Raises: StartError, LeaseLost, KubernetesError. An unreachable API server raises no error.
     """
     assert settings.kubernetes is not None
     if why := settings.kubernetes.unguarded(os.environ):
-        raise server.StartFailure(why)
+        raise listeners.StartError(why)
     settings = settings.model_copy(
         update={"kubernetes": settings.kubernetes.completed(os.environ, socket.gethostname())}
     )
@@ -129,7 +129,7 @@ class Replica:
     async def run(self) -> None:
         """Act as the leader whenever possible, until cancelled.
 
-        Raises: StartFailure, KubernetesError; LeaseLost if another replica has become the leader.
+        Raises: StartError, KubernetesError; LeaseLost if another replica has become the leader.
         """
         await self._remove_stale_label()
         # This is the previous leader's label. It is not removed earlier, because without an API server no
@@ -185,8 +185,8 @@ class Replica:
                 if self._router is not None:
                     self._router.open(
                         endpoints.control_server_name,
-                        _local_address(leader.control_address),
-                        _local_address(leader.enrollment_address),
+                        _local_address(leader.listeners.control_address),
+                        _local_address(leader.listeners.enrollment_address),
                     )
                 await self._label(leads=True)
                 self._leader, self._refusal = leader, ""
@@ -214,7 +214,7 @@ class Replica:
                 api, ca_secret, kubernetes, self._settings.trust_domain, datetime.now(UTC)
             )
         except ca_start.NoAuthority as error:
-            raise server.StartFailure(str(error)) from error
+            raise listeners.StartError(str(error)) from error
         runtime = jobs.Jobs(api, None, owner="coordinator", platform=_platform(kubernetes))
         bundles = app_store.BundleDirectory(self._settings.state_directory.absolute() / "bundles")
         fetches = index_fetches.IndexFetches(api, runtime, kubernetes, bundles, time.time)

@@ -15,12 +15,7 @@ from collections.abc import Callable, Coroutine, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
-from federation.trust import tls  # noqa: F401  # before grpc
-
-import grpc  # isort: skip
-import grpc.aio  # isort: skip
-
-from coordinator.operator import ca_rotator, config
+from coordinator.operator import ca_rotator, config, listeners
 from coordinator.operator.controllers import controller, wiring
 from coordinator.operator.enrollment import authority, ca_rotation, edge_clusters, service, token_store
 from coordinator.operator.planning import model_metrics, snapshot, status_metrics
@@ -32,11 +27,9 @@ from federation.runtime import interface as runtimes
 from federation.runtime import processes
 from federation.system import failpoints, tasks
 from federation.telemetry import logs, metrics
-from federation.trust import authorisation, credentials, interceptors, rotation
+from federation.trust import credentials, rotation
 from federation.trust import identity as identities
-from federation.wire import addresses, denials
-from federation.wire import hanse_pb2_grpc as pb_grpc
-from federation.wire import limits as wire_limits
+from federation.wire import denials
 
 if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
     from coordinator.operator.trainings import index_fetches
@@ -48,34 +41,6 @@ COMPONENT = "hanse-coordinator"
 
 ENDPOINTS = "endpoints.json"
 
-SERVER_OPTIONS = (
-    ("grpc.server_handshake_timeout_ms", wire_limits.HANDSHAKE_SECONDS * 1000),
-    ("grpc.max_receive_message_length", wire_limits.MAX_REPORT_BYTES),
-    # An agent behind a NAT keeps its connection open with pings, which the hub must not treat as an attack.
-    ("grpc.http2.min_ping_interval_without_data_ms", 5_000),
-    ("grpc.keepalive_permit_without_calls", 1),
-    # Fail if another hub already uses this port.
-    ("grpc.so_reuseport", 0),
-    # An agent or an aggregator has one session, and a few short calls besides.
-    ("grpc.max_concurrent_streams", 64),
-    # After a restart all agents call at once. By default gRPC cancels calls at random once 1,000 are waiting.
-    ("grpc.server.max_pending_requests", 10_000),
-    ("grpc.server.max_pending_requests_hard_limit", 12_000),
-)
-
-ENROLLMENT_OPTIONS = (
-    ("grpc.server_handshake_timeout_ms", wire_limits.HANDSHAKE_SECONDS * 1000),
-    # Every client can connect here, so messages are limited: a token and a certificate request are small.
-    ("grpc.max_receive_message_length", 64 * 1024),
-    ("grpc.so_reuseport", 0),
-    ("grpc.max_concurrent_streams", 4),
-    ("grpc.max_connection_idle_ms", 10_000),
-    ("grpc.max_connection_age_ms", 60_000),
-)
-
-CLOSE_GRACE_SECONDS = 1.0
-"""How long open sessions may take to end. They reconnect anyway."""
-
 
 Feed = Callable[[controller.Controller], Coroutine[Any, Any, None]]
 NewLauncher = Callable[
@@ -83,10 +48,6 @@ NewLauncher = Callable[
     aggregator_workloads.Launcher,
 ]
 """Its last argument returns the address of the hub's control listener."""
-
-
-class StartFailure(Exception):
-    """The coordinator cannot start. The text is one sentence for its operator."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -142,10 +103,6 @@ class Coordinator:
         self.identity = identities.CoordinatorIdentity(settings.trust_domain)
         self.credentials = credentials.CredentialDirectory(state / "credentials")
         self.store, self.runtime = parts.store, parts.runtime
-        self._servers: list[grpc.aio.Server] = []
-        self._listen_addresses = (settings.enrollment_listen, settings.control_listen)
-        self.control_address = ""
-        self.enrollment_address = ""
         self._wire()
 
     def _wire(self) -> None:
@@ -163,11 +120,11 @@ class Coordinator:
             time.time,
             lambda cluster: self.controller.notify_cluster(cluster),
             lambda uid: self.controller.notify(uid),
-            self._route,
+            self._publish_routes,
         )
-        self.aggregators = links.AggregatorLinks(self._changed, time.time)
-        self.control_guard = interceptors.Guard(authorisation.control_scope(settings.trust_domain))
-        self.enrollment_guard = interceptors.Guard(authorisation.enrollment_scope(settings.trust_domain))
+        self.aggregators = links.AggregatorLinks(self._on_aggregator_change, time.time)
+        self.histories = round_histories.Histories(parts.histories)
+        self.listeners = self._build_listeners(cluster_store)
         lifetimes = settings.certificate_lifetimes
         recorder = events.Recorder(self.store, COMPONENT, _utc_now, kubernetes.pod_name)
         operator = wiring.build_operator(
@@ -186,37 +143,15 @@ class Coordinator:
             aggregator_sessions=self.aggregators,
             apps=parts.apps,
             launcher=parts.new_launcher(
-                settings, self.authority, parts.apps.bundles, lambda: self.control_address
+                settings, self.authority, parts.apps.bundles, lambda: self.listeners.control_address
             ),
-            revoke=self.control_guard.revoke,
+            revoke=self.listeners.control_guard.revoke,
             cluster_store=cluster_store,
             now=time.time,
             fetches=parts.fetches,
         )
         self.controller, self.models_in_use = operator.controller, operator.models_in_use
-        self._enrollment = service.Enrollment(
-            self.tokens,
-            self.authority,
-            cluster_store,
-            lambda: "" if parts.assignment_settings.same_address else self.control_address,
-            _utc_now,
-            self.aggregators.find,
-        )
-        self._control = agents.Control(
-            hub=settings.hub or settings.trust_domain,
-            registry=self.agents,
-            cluster_store=cluster_store,
-            issuer=self.authority,
-            bundles=parts.apps.bundles,
-            on_log=self._logged,
-            now=time.time,
-            heartbeat_interval_seconds=settings.heartbeat_interval_seconds,
-            link_grace_seconds=settings.link_grace_seconds,
-            assignment_settings=parts.assignment_settings,
-        )
-        self.histories = round_histories.Histories(parts.histories)
-        self._progress = aggregators.Progress(self.aggregators, self._logged, self.histories, self.authority)
-        self._ca_keeper = ca_rotator.Rotator(
+        self._ca_rotator = ca_rotator.Rotator(
             ca_rotator.Hub(
                 settings=settings,
                 store=self.store,
@@ -227,34 +162,59 @@ class Coordinator:
                 aggregators=self.aggregators,
                 controller=self.controller,
                 restart_aggregators=operator.aggregators.restart_all,
-                use=self._use,
+                use=self._apply_keyring,
                 now=_utc_now,
             )
         )
 
-    def _changed(self, uid: str) -> None:
-        self.controller.notify(uid)
-        self._route()
+    def _build_listeners(self, cluster_store: edge_clusters.EdgeClusters) -> listeners.Listeners:
+        settings, parts = self.settings, self._parts
+        enrollment = service.Enrollment(
+            self.tokens,
+            self.authority,
+            cluster_store,
+            lambda: "" if parts.assignment_settings.same_address else self.listeners.control_address,
+            _utc_now,
+            self.aggregators.find,
+        )
+        control = agents.Control(
+            hub=settings.hub or settings.trust_domain,
+            registry=self.agents,
+            cluster_store=cluster_store,
+            issuer=self.authority,
+            bundles=parts.apps.bundles,
+            on_log=self._on_log,
+            now=time.time,
+            heartbeat_interval_seconds=settings.heartbeat_interval_seconds,
+            link_grace_seconds=settings.link_grace_seconds,
+            assignment_settings=parts.assignment_settings,
+        )
+        progress = aggregators.Progress(self.aggregators, self._on_log, self.histories, self.authority)
+        return listeners.Listeners(settings, self.credentials, enrollment, control, progress)
 
-    def _route(self) -> None:
+    def _on_aggregator_change(self, uid: str) -> None:
+        self.controller.notify(uid)
+        self._publish_routes()
+
+    def _publish_routes(self) -> None:
         self._parts.on_routes(self.aggregators.addresses(), self.agents.is_released)
 
     async def start(self) -> config.Endpoints:
-        """Open both listeners and write `endpoints.json`. Raises: StartFailure."""
+        """Open both listeners and write `endpoints.json`. Raises: StartError."""
         (self._state / ENDPOINTS).unlink(missing_ok=True)  # a hub that was killed may have left it
         self.authority.write_credentials(self.credentials.path, self.identity)
-        await self._open_listeners()
+        await self.listeners.open()
         endpoints = config.Endpoints(
             trust_domain=self.settings.trust_domain,
-            enrollment_address=self.enrollment_address,
-            control_address=self.control_address,
+            enrollment_address=self.listeners.enrollment_address,
+            control_address=self.listeners.control_address,
             control_server_name=self.identity.server_name,
             ca_pin=self.authority.pin,
             ready_at=_utc_now(),
         )
         processes.write_private_file(self._state / ENDPOINTS, endpoints.model_dump_json(indent=1).encode())
         failpoints.reach("coordinator.ready")
-        _log.info("coordinator ready", address=self.control_address)
+        _log.info("coordinator ready", address=self.listeners.control_address)
         return endpoints
 
     async def run(self) -> None:
@@ -263,8 +223,8 @@ class Coordinator:
             group.create_task(self.controller.run(self.store if self._parts.feed is None else None))
             if self._parts.feed is not None:
                 group.create_task(self._parts.feed(self.controller))
-            group.create_task(self._renew())
-            group.create_task(self._ca_keeper.run())
+            group.create_task(self._renew_certificate())
+            group.create_task(self._ca_rotator.run())
 
     async def stop(self) -> None:
         """End all sessions, end the aggregators, and close the listeners."""
@@ -272,7 +232,7 @@ class Coordinator:
         self.agents.end_all(over)
         self.aggregators.end_all(over)
         await asyncio.gather(
-            *(server.stop(CLOSE_GRACE_SECONDS) for server in self._servers),
+            self.listeners.close(),
             self.runtime.close(self.settings.stop_grace_seconds),
         )
         (self._state / ENDPOINTS).unlink(missing_ok=True)
@@ -293,59 +253,28 @@ class Coordinator:
             yield metrics.Sample(metrics.CERTIFICATE_EXPIRY, ends.timestamp(), (uri,))
         for kind, count in sorted(self.authority.issued.items()):
             yield metrics.Sample(metrics.CERTIFICATES_ISSUED, count, (kind,))
-        for reason, count in sorted((self.control_guard.denied + self.enrollment_guard.denied).items()):
+        for reason, count in sorted(self.listeners.count_denials().items()):
             yield metrics.Sample(metrics.DENIALS, count, (reason.value,))
         yield metrics.Sample(metrics.RECONCILES, self.controller.passes)
         yield metrics.Sample(metrics.RECONCILE_SECONDS, self.controller.pass_seconds)
 
-    async def _use(self, keyring: ca_rotation.Keyring) -> None:
-        """Sign and trust as this keyring says, and tell the peers. Raises: OSError, StartFailure."""
+    async def _apply_keyring(self, keyring: ca_rotation.Keyring) -> None:
+        """Sign and trust as this keyring says, and tell the peers. Raises: OSError, StartError."""
         before = self.authority.keyring
         if keyring.phase is ca_rotation.Phase.REPLACING and keyring.pin != before.pin:
             # TLS has verified the open connections with the leaked CA.
-            await asyncio.gather(*(server.stop(None) for server in self._servers))
-            self._servers.clear()
+            await self.listeners.close(grace_seconds=None)
         self.authority.keyring = keyring
         # No call is served between these lines: the listeners trust a CA before a certificate of it leaves.
         if self.credentials.bundle_sha256() != keyring.bundle_sha256:
             self.authority.write_credentials(self.credentials.path, self.identity)
             self.agents.wake_all()
             self.aggregators.wake_all()
-        if not self._servers:
-            await self._open_listeners()
+        await self.listeners.open()
         if (keyring.phase, keyring.bundle_sha256) != (before.phase, before.bundle_sha256):
             _log.info("CA changed", state=keyring.phase, previous=before.phase, sha256=keyring.pin)
 
-    async def _open_listeners(self) -> None:
-        """Listen at the same ports as before, if there were any. Raises: StartFailure."""
-        enrollment, control = self._listen_addresses
-        enrollment = await self._listen(enrollment, self.enrollment_guard, require_clients=False)
-        control = await self._listen(control, self.control_guard, require_clients=True)
-        self._listen_addresses = (enrollment, control)
-        self.enrollment_address, self.control_address = (
-            addresses.join(self.settings.advertised_host or host, port)
-            for host, port in map(addresses.split, self._listen_addresses)
-        )
-
-    async def _listen(self, address: str, guard: interceptors.Guard, *, require_clients: bool) -> str:
-        options = SERVER_OPTIONS if require_clients else ENROLLMENT_OPTIONS
-        server = grpc.aio.server(interceptors=[guard], options=options)
-        pb_grpc.add_EnrollmentServicer_to_server(self._enrollment, server)
-        if require_clients:
-            pb_grpc.add_ControlServicer_to_server(self._control, server)
-            pb_grpc.add_ProgressServicer_to_server(self._progress, server)
-        server_credentials = self.credentials.server_credentials(require_clients=require_clients)
-        self._servers.append(server)
-        try:
-            port = server.add_secure_port(address, server_credentials)
-        except RuntimeError as error:
-            raise StartFailure(
-                f"cannot listen at {address}; the port is in use or the address is not ours"
-            ) from error
-        await server.start()
-        return addresses.join(addresses.split(address)[0], port)
-
-    async def _renew(self) -> None:
+    async def _renew_certificate(self) -> None:
         """Renew the hub's server certificate at two thirds of its lifetime. The listeners use the
         new files.
         """
@@ -355,11 +284,11 @@ class Coordinator:
             due = rotation.renew_at(summary.not_before, summary.not_after, jitter=chance.random())
             await asyncio.sleep(1.0)
             await tasks.sleep_until(due, _utc_now)
-            # Not in a thread: `_use` writes the same files.
+            # Not in a thread: `_apply_keyring` writes the same files.
             self.authority.write_credentials(self.credentials.path, self.identity)
             _log.info("certificate renewed", identity=self.identity.uri)
 
-    def _logged(self, uid: str, source: str, lines: Sequence[str]) -> None:
+    def _on_log(self, uid: str, source: str, lines: Sequence[str]) -> None:
         if self._publish is not None:
             self._publish({"type": "LOG", "object": {"uid": uid, "source": source, "lines": list(lines)}})
 

@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.models import app_metrics, divergence, round_history, stored_models, training_status
 from federation.models.cards import Card
@@ -70,12 +71,14 @@ class Record:
     @property
     def shown_state(self) -> str:
         """The state for people: a completed run may have diverged."""
-        return divergence.WORD if self.state == "Completed" and self.diverged else self.state
+        return divergence.WORD if self.state == TrainingPhase.COMPLETED and self.diverged else self.state
 
     @property
     def can_be_best(self) -> bool:
         """A diverged run can still have a good model, if it has kept that of its best round."""
-        return self.state == "Completed" and (not self.diverged or bool(self.training.deciding_metric))
+        return self.state == TrainingPhase.COMPLETED and (
+            not self.diverged or bool(self.training.deciding_metric)
+        )
 
     @property
     def message(self) -> str:

@@ -116,7 +116,7 @@ class Jobs:
             raise interface.WorkloadExists(name)
         self._creating.add(name)
         try:
-            await self._synced()
+            await self._wait_until_synced()
             await self._await_predecessor(name)
             await self._create(pods.owned(workload, self._owner))
         finally:
@@ -125,12 +125,12 @@ class Jobs:
 
     async def stop(self, name: str, grace_seconds: float) -> None:
         """Stop the Job's pod with this grace period, then delete everything. See `interface.Runtime.stop`."""
-        await self._synced()
+        await self._wait_until_synced()
         entry = self._entries.get(name)
         if entry is None:
             return
         entry.stopping = True
-        finishing = self._finishing_task(entry, grace_seconds)
+        finishing = self._start_finishing(entry, grace_seconds)
         await asyncio.wait({finishing})
         if finishing.cancelled():
             raise interface.RuntimeClosed(
@@ -140,7 +140,7 @@ class Jobs:
 
     async def list(self) -> tuple[interface.RunningWorkload, ...]:
         """Return the workloads that have not ended, by name. The handle is the pod's name."""
-        await self._synced()
+        await self._wait_until_synced()
         return tuple(
             interface.RunningWorkload(entry.name, entry.pod)
             for entry in sorted(self._entries.values(), key=lambda entry: entry.name)
@@ -196,7 +196,7 @@ class Jobs:
             self._watch_error = error
             self._event_queued.set()
 
-    async def _synced(self) -> None:
+    async def _wait_until_synced(self) -> None:
         self._start_watch()
         if not self._closed:
             await self._cache.synced.wait()
@@ -314,7 +314,7 @@ class Jobs:
                 )
             )
             # The wait is limited, because the watch may have missed the deletion.
-            await self._until(lambda: metadata["uid"] in self._cache.removed, CLEAN_UP_SECONDS)
+            await self._wait_until(lambda: metadata["uid"] in self._cache.removed, CLEAN_UP_SECONDS)
 
         if name not in self._removing and not self._closed:
             task = self._removing[name] = asyncio.create_task(work())
@@ -350,8 +350,8 @@ class Jobs:
             entry.job_seen = True
             self._report_state(entry, job)
         elif entry.finishing is None and entry.job_seen:
-            entry.ended = entry.ended or _removed()
-            self._finishing_task(entry, 0)
+            entry.ended = entry.ended or _describe_removal()
+            self._start_finishing(entry, 0)
 
     def _report_state(self, entry: _Entry, job: client.Object) -> None:
         pod = queued_jobs.own_pod(job, self._cache.pod_of(job))
@@ -371,7 +371,7 @@ class Jobs:
             self._report_started(entry)
             if pod is not None and entry.reading_log is None and pod_states.is_terminating(pod, warnings):
                 # kubelet may delete the log of a pod that it evicts before the end is seen here.
-                entry.reading_log = asyncio.create_task(self._log_tail(entry))
+                entry.reading_log = asyncio.create_task(self._read_log_tail(entry))
         elif isinstance(state, pod_states.Waiting) and not entry.started and entry.finishing is None:
             if entry.waiting != (state.reason, state.message):
                 entry.waiting = (state.reason, state.message)
@@ -383,7 +383,7 @@ class Jobs:
             ran = state.exit_code is not None or state.signal is not None
             if ran and state.reason != pod_states.CONTAINER_NOT_CREATED and not state.failed_check:
                 self._report_started(entry)
-            self._finishing_task(entry, 0)
+            self._start_finishing(entry, 0)
 
     def _mark_placeholders(self, entry: _Entry, job: client.Object) -> None:
         unmarked = queued_jobs.placeholders_to_mark(job, self._cache.pods_owned_by(job))
@@ -403,7 +403,7 @@ class Jobs:
                 backoff.seconds(attempt, FIRST_QUEUE_POLL_SECONDS, LONGEST_QUEUE_POLL_SECONDS)
             )
             try:
-                kind = await kueue_workloads(self._api)
+                kind = await find_kueue_kind(self._api)
                 records = (await self._api.list(kind, entry.namespace, labels=labels)).items if kind else ()
             except errors.KubernetesError as error:
                 _log.info("queue not read", workload=entry.name, error=str(error))
@@ -430,7 +430,7 @@ class Jobs:
 
     # --- stopping
 
-    def _finishing_task(self, entry: _Entry, grace_seconds: float) -> asyncio.Task[None]:
+    def _start_finishing(self, entry: _Entry, grace_seconds: float) -> asyncio.Task[None]:
         """Return the task that ends this workload. There is only one."""
         if entry.finishing is None:
             _stop_asking_kueue(entry)
@@ -441,17 +441,17 @@ class Jobs:
         """Stop what is still running, save the end of the log, delete all objects, and report the end."""
         log: tuple[str, ...] = ()
         if entry.ended is None:
-            log = await self._log_tail(entry)  # the node may delete the log once the pod has ended
+            log = await self._read_log_tail(entry)  # the node may delete the log once the pod has ended
             await self._end_pod(entry, grace_seconds)
         ended = entry.ended
         if ended is None or not ended.unreachable:
-            log = await self._log_tail(entry) or log
+            log = await self._read_log_tail(entry) or log
         if entry.reading_log is not None:
             if log:
                 entry.reading_log.cancel()
             else:
                 log = await entry.reading_log
-        await self._keep_log(entry, log)
+        await self._save_log(entry, log)
         await self._retry(
             lambda: self._api.delete(
                 "Job", entry.name, entry.namespace, propagation="Foreground", patience_seconds=0
@@ -459,11 +459,11 @@ class Jobs:
             entry,
         )
         patience = 0.0 if ended is not None and ended.unreachable else CLEAN_UP_SECONDS
-        if await self._until(lambda: entry.name not in self._cache.jobs, patience):
+        if await self._wait_until(lambda: entry.name not in self._cache.jobs, patience):
             await self._retry(lambda: self._remove_stray_pods(entry))
         else:
             patience = 0.0  # the Job has already waited for its pods
-        while not await self._until(lambda: self._is_deleted(entry), patience):
+        while not await self._wait_until(lambda: self._is_deleted(entry), patience):
             patience = CLEAN_UP_SECONDS
             for pod in self._cache.pods_of(entry.name, entry.namespace):
                 _log.warning("pod removed by force", workload=entry.name, pod=pod["metadata"]["name"])
@@ -499,7 +499,7 @@ class Jobs:
             # second.
             await self._delete_pod(pod, max(1, grace))
         if scheduled_pods:
-            await self._until(
+            await self._wait_until(
                 lambda: entry.ended is not None or not self._cache.pods_of(entry.name, entry.namespace),
                 grace + 5.0,
             )
@@ -529,7 +529,7 @@ class Jobs:
     def _is_deleted(self, entry: _Entry) -> bool:
         return entry.name not in self._cache.jobs and not self._cache.pods_of(entry.name, entry.namespace)
 
-    async def _until(self, condition: Callable[[], bool], seconds: float) -> bool:
+    async def _wait_until(self, condition: Callable[[], bool], seconds: float) -> bool:
         """Wait until a condition of the watched objects is true. Return whether it is."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(seconds):
@@ -538,7 +538,7 @@ class Jobs:
                     await self._cache_changed.wait()
         return condition()
 
-    async def _keep_log(self, entry: _Entry, lines: Sequence[str]) -> None:
+    async def _save_log(self, entry: _Entry, lines: Sequence[str]) -> None:
         """Store the last lines where they outlive the Job, in place of those of the one before it."""
         job = self._cache.jobs.get(entry.name)
         config_map = None if job is None else pods.kept_log(job, lines)
@@ -553,7 +553,7 @@ class Jobs:
         except errors.KubernetesError as error:
             _log.warning("log not kept", workload=entry.name, error=str(error))
 
-    async def _log_tail(self, entry: _Entry) -> tuple[str, ...]:
+    async def _read_log_tail(self, entry: _Entry) -> tuple[str, ...]:
         if not entry.pod or not entry.started:
             return ()
         try:
@@ -597,7 +597,7 @@ _NOT_REMOVED = "It has ended, and the cluster does not let its Job be removed, w
 async def has_kueue(api: client.Client, name: str) -> bool:
     """Whether the cluster has Kueue now. name: of a workload that names a queue. Raises: RuntimeFailure."""
     try:
-        kind = await kueue_workloads(api)
+        kind = await find_kueue_kind(api)
     except errors.KubernetesError as error:
         raise not_started(name, error) from error
     if kind is None:
@@ -605,7 +605,7 @@ async def has_kueue(api: client.Client, name: str) -> bool:
     return kind is not None
 
 
-async def kueue_workloads(api: client.Client) -> kinds.Kind | None:
+async def find_kueue_kind(api: client.Client) -> kinds.Kind | None:
     """Return the kind of Kueue's records; None without Kueue. Raises: KubernetesError."""
     for kind in queued_jobs.WORKLOAD_KINDS:
         if await api.serves(kind.api_version):
@@ -634,7 +634,7 @@ def not_started(name: str, error: errors.KubernetesError) -> interface.RuntimeFa
     return kind(name, str(error))
 
 
-def _removed() -> pod_states.Ended:
+def _describe_removal() -> pod_states.Ended:
     return pod_states.Ended(
         None,
         None,

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.api.cluster import Acceptance
+from federation.api.reasons import TrainingPhase
 from federation.api.training import FederatedTraining
 from federation.models.runs import Record
 from hanse.api import calls
@@ -91,7 +92,7 @@ class Hub:
             name = session.training_name(training, self._namespace)
             ended = session.run(trainings.follow, name, calls.seconds(timeout))
         run = self._run_of(Record(ended))
-        if ended.phase != "Completed":
+        if ended.phase != TrainingPhase.COMPLETED:
             raise TrainingFailed("\n".join(trainings.ending(session, ended)).strip(), run)
         return run
 

@@ -7,6 +7,7 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Literal
 
+from federation.api.reasons import TrainingPhase
 from federation.system import scratch
 from hanse.api import calls, progress
 from hanse.api.results import Run, Runs, TrainingFailed
@@ -197,7 +198,7 @@ def sweep(
             raise sweeps.interruption(experiment)
         ranking = experiment.ranking
         problems = [f"{label}: {suggestions.sentence(text)}" for label, text in sweeps.problems(ranking)]
-        if ranking[0].state == "Completed":
+        if ranking[0].state == TrainingPhase.COMPLETED:
             for problem in problems:
                 session.note(problem)
             for group in experiment.groups:

@@ -69,7 +69,7 @@ def journal_claim(training: client.Object, settings: Mapping[str, Any]) -> store
         hub_settings.kubernetes_setting(settings, "models_claim"),
         training_api.read_spec(training["spec"]),
     )
-    with contextlib.suppress(prerequisites.UnusableStore):
+    with contextlib.suppress(prerequisites.UnusableStoreError):
         name = prerequisites.model_store(spec, name, settings.get("model_store", "")).claim or name
     return stores.Key(CLAIM, name, training["metadata"]["namespace"])
 

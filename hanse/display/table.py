@@ -15,6 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from federation.api import failures, sentences
+from federation.api.reasons import ClusterState, TrainingPhase
 from federation.api.training import ClusterStatus, ClusterTransfer
 from federation.models import app_metrics, training_status
 
@@ -67,7 +68,7 @@ class _Picture:
         clusters = list(self.status.clusters)
         if not clusters:
             return
-        if self.status.phase == "Failed":
+        if self.status.phase == TrainingPhase.FAILED:
             clusters = [cluster.model_copy(update={"message": None}) for cluster in clusters]
         longest_name = max(len(name) for name in ("edge", *(cluster.name for cluster in clusters)))
         room = options.max_height - len(head) - 2  # for the titles, and for the last note above the table
@@ -79,7 +80,7 @@ class _Picture:
             return
         table, why_width = _table(clusters, longest_name, width)
         yield table
-        if self.status.phase in ("Completed", "Failed"):
+        if self.status.phase in (TrainingPhase.COMPLETED, TrainingPhase.FAILED):
             return  # the summary follows, with the whole messages
         room -= len(clusters)
         transfers = [(cluster.name, cluster.transfer) for cluster in clusters if cluster.transfer]
@@ -104,7 +105,7 @@ def _head(status: training_status.Status) -> Iterator[tuple[Text, int]]:
     if current:
         headline.append(f"  round {current}{f' of {total}' if total else ''}")
     message = training_status.message(status)
-    if message and status.phase != "Failed":  # the summary follows
+    if message and status.phase != TrainingPhase.FAILED:  # the summary follows
         prefix = f"Round {current}, "
         headline.append(
             f"  {message.removeprefix(prefix)}", style="yellow" if training_status.obstacle(status) else "dim"
@@ -172,7 +173,7 @@ def _table(clusters: Sequence[ClusterStatus], longest_name: int, width: int) -> 
 
 def _why(cluster: ClusterStatus) -> str:
     """Return the first line of a cluster's message; empty for a cluster that took part until the end."""
-    if cluster.state == "Completed" and not cluster.reason:
+    if cluster.state == ClusterState.COMPLETED and not cluster.reason:
         return ""
     if (transfer := cluster.transfer) and not cluster.reason:
         return f"{transfer.direction.lower()} {transfer.done_bytes / max(transfer.total_bytes, 1):.0%}"
@@ -193,7 +194,7 @@ def _urgency(cluster: ClusterStatus) -> int:
     """Return the order in which edges are shown if not all fit: first those with a reason, then active ones,
     then excluded ones.
     """
-    if cluster.state == "Excluded":
+    if cluster.state == ClusterState.EXCLUDED:
         return 2
     return 0 if cluster.reason or cluster.transfer else 1
 

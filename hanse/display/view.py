@@ -17,6 +17,7 @@ from rich.live import Live
 from rich.text import Text
 
 from federation.api import reasons
+from federation.api.reasons import ClusterState, TrainingPhase
 from federation.api.training import ClusterStatus
 from federation.models import app_metrics, training_status
 from federation.models.training_status import Status
@@ -159,7 +160,9 @@ class Lines(View):
             if cluster.state == _STARTING:
                 continue  # every simulation begins like this
             # Training and Reported alternate many times a second. Only lasting states get a line.
-            state = "Training" if cluster.state in ("Reported", "Ready") else cluster.state
+            state = (
+                "Training" if cluster.state in (ClusterState.REPORTED, ClusterState.READY) else cluster.state
+            )
             now = (state, cluster.reason or "")
             name = cluster.name
             # A metric that only evaluations lack would come and go in each round.
@@ -181,7 +184,7 @@ class Lines(View):
         before, obstacle = training_status.obstacle(self._status), training_status.obstacle(status)
         if obstacle and obstacle != before:
             self.start(f"{obstacle}: {training_status.message(status)}")
-        elif before and not obstacle and status.phase == "Running":
+        elif before and not obstacle and status.phase == TrainingPhase.RUNNING:
             self.start("the training continues")
         self._status = status
 
@@ -203,7 +206,7 @@ class Lines(View):
         rough_counts = {
             (state, reason): count.bit_length() if reason else 4 * count // len(states)
             for (state, reason), count in counts.items()
-            if reason or state in ("Training", "Completed")
+            if reason or state in (ClusterState.TRAINING, ClusterState.COMPLETED)
         }
         rough_counts[_STARTING, ""] = (len(states) - counts[_STARTING, ""]) // _JOINED_PER_LINE
         if rough_counts != self._rough_counts:
@@ -217,7 +220,7 @@ class Lines(View):
         if not failure_report.has_failed(cluster):
             return message
         error = message.partition("\n")[0]
-        if error in self._errors or status.phase in ("Failed", "Completed"):
+        if error in self._errors or status.phase in (TrainingPhase.FAILED, TrainingPhase.COMPLETED):
             return ""
         self._errors.add(error)
         return error

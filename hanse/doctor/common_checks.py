@@ -223,7 +223,7 @@ async def storage(installation: Installation, setting: str, namespace: str | Non
 
 async def queues(installation: Installation, namespaces: Collection[str]) -> Findings:
     """Check Kueue's queues in the namespaces in which Hanse has Deployments."""
-    workloads = await jobs.kueue_workloads(installation.api)
+    workloads = await jobs.find_kueue_kind(installation.api)
     if workloads is None:
         yield findings.ok("this cluster has no Kueue")
         return

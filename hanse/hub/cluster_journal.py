@@ -44,7 +44,7 @@ def journal_claim(resource: Mapping[str, Any], own_claim: str) -> str:
     spec, _ = training_api.read_spec(resource["spec"])
     try:
         return prerequisites.model_store(spec, own_claim).claim or own_claim
-    except prerequisites.UnusableStore as error:
+    except prerequisites.UnusableStoreError as error:
         raise Refused(str(error)) from error
 
 

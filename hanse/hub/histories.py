@@ -6,6 +6,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from coordinator.tracker import run_files
+from federation.api.reasons import TrainingPhase
 from federation.kube import round_history as stored
 from federation.models import round_history
 from federation.models.runs import Record
@@ -82,7 +83,7 @@ def _finished(phase: object, current_round: object) -> int:
     """Return the last round that has certainly ended; 0 if none has."""
     if not isinstance(current_round, int):
         return 0
-    return current_round if phase == "Completed" else max(current_round - 1, 0)
+    return current_round if phase == TrainingPhase.COMPLETED else max(current_round - 1, 0)
 
 
 async def records_of(session: Session, namespace: str = "", *, everywhere: bool = False) -> list[Record]:

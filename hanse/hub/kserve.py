@@ -42,7 +42,7 @@ async def manifest(session: Session, training: str, hub_namespace: str) -> clien
             namespace, name, "", spec, chosen, chosen.image or image, one_node
         )
         return inference_service.build_manifest(plan, settings)
-    except prerequisites.UnusableStore as error:
+    except prerequisites.UnusableStoreError as error:
         raise Refused(str(error)) from error
 
 

@@ -166,7 +166,7 @@ def _claim_of(store: Store) -> tuple[str, str] | None:
         output: dict[str, Any] = {"model": training_api.ModelOutput.model_construct(store=store.url)}
         try:
             prerequisites.model_store(training_api.FederatedTrainingSpec.model_construct(**output), "")
-        except prerequisites.UnusableStore as error:
+        except prerequisites.UnusableStoreError as error:
             raise Refused(str(error)) from error
     return downloads.claim_of(store.url)
 

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from federation.api import meta, queues, reasons, sentences
 from federation.api import training as training_api
+from federation.api.reasons import TrainingPhase
 from federation.kube import errors
 from federation.models import stored_models, training_status
 from federation.models.cards import Card
@@ -143,7 +144,7 @@ async def _train(session: Session, run: Record, trainer: str, place: str) -> Non
     is_current = (
         local_training is not None and _annotation(local_training, MODEL_ANNOTATION) == run.card["sha256"]
     )
-    if local_training and is_current and local_training.phase == "Completed":
+    if local_training and is_current and local_training.phase == TrainingPhase.COMPLETED:
         return
     if local_training and (local_training.has_ended or not is_current):
         await _delete(session, local_training)
@@ -175,7 +176,7 @@ async def _steer(session: Session, name: str, trainer: str, clusters: list[str])
     async with contextlib.aclosing(trainings.changes(session, name)) as stream:
         async for local_training in stream:
             if local_training.has_ended:
-                if local_training.phase == "Failed":
+                if local_training.phase == TrainingPhase.FAILED:
                     session.note(
                         f"{name} has failed: {training_status.message_with_errors(local_training.status)}"
                     )
@@ -234,7 +235,7 @@ async def _model(
         ]
         cause = f" It waits for {sentences.listed(waiting)}." if waiting else ""
         return EvaluatedModel(problem=f"Its training {local_training.full_name} has not ended.{cause}")
-    if local_training.phase != "Completed" or not local_training.model:
+    if local_training.phase != TrainingPhase.COMPLETED or not local_training.model:
         reason = own_models.explained(training_status.explanation(local_training.status).reason)
         return EvaluatedModel(problem=f"Its training {local_training.full_name} has no result. {reason}")
     try:

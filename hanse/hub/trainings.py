@@ -9,6 +9,7 @@ import difflib
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 
 from federation.api import failures, reasons
+from federation.api.reasons import TrainingPhase
 from federation.kube import errors, object_watch
 from federation.models import training_status
 from federation.models.training_view import KIND, Training
@@ -122,7 +123,7 @@ def ending(session: Session, training: Training) -> list[str]:
             f"sha256  {training.model.sha256}",
             f"next    {session.command('models', name)}",
         ]
-    elif training.phase == "Failed":
+    elif training.phase == TrainingPhase.FAILED:
         lines.append(f"next    {session.command('logs', name)}")
     return lines
 
@@ -156,7 +157,7 @@ async def set_suspended(session: Session, training: str, *, suspended: bool) -> 
 async def retry(session: Session, training: str) -> Training:
     """Continue a failed training in its round, and return it. Raises: Refused if it cannot continue."""
     current = await get(session, training)
-    if current.phase != "Failed":
+    if current.phase != TrainingPhase.FAILED:
         raise Refused(f"{training} is {current.phase}, and only a failed training can be retried")
     if not current.may_retry:
         raise Refused(

@@ -23,6 +23,7 @@ from typing import Any
 
 from federation.api import sentences
 from federation.api import training as training_api
+from federation.api.reasons import TrainingPhase
 from federation.apps import pretrained_files, written_files
 from federation.audit import files as audit_files
 from federation.models import cards, round_history, runs, stored_models, training_status
@@ -85,7 +86,7 @@ class Outcome:
 
     @property
     def succeeded(self) -> bool:
-        return self.state == "Completed"
+        return self.state == TrainingPhase.COMPLETED
 
     @property
     def is_unfinished(self) -> bool:

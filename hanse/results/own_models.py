@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from federation.api import reasons, release_words
+from federation.api.reasons import TrainingPhase
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import model_matrix
@@ -27,7 +28,7 @@ _CHANGED_DATA: Final = "It has another number of examples than in the run. Resto
 
 def obstacle(run: Record) -> str:
     """Return why a run cannot be compared; empty if it can."""
-    if run.state != "Completed":
+    if run.state != TrainingPhase.COMPLETED:
         return "There is no comparison with training alone, because the training has not completed."
     if len(model_matrix.clusters_of(run)) < 2 or not run.evaluations:
         return "A comparison with training alone needs two clusters, and an evaluation by one of them."

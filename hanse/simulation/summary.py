@@ -13,6 +13,7 @@ from typing import Any
 from rich.console import Console
 
 from federation.api import sentences
+from federation.api.reasons import TrainingPhase
 from federation.apps import pretrained_files
 from federation.models import app_metrics, data_use, divergence, round_history, stored_models, training_status
 from federation.models.training_view import Training
@@ -134,7 +135,7 @@ def problems(outcome: outcomes.Outcome) -> Iterator[str]:
 def _absences(outcome: outcomes.Outcome) -> Iterator[str]:
     """Yield a line for each sentence. Of many that differ only in details, one stands for all."""
     by_state: dict[str, dict[str, list[str]]] = {}
-    is_unexplained = outcome.state not in ("Completed", "Failed")
+    is_unexplained = outcome.state not in (TrainingPhase.COMPLETED, TrainingPhase.FAILED)
     for cluster in outcome.cluster_statuses:
         if (cluster.reason or is_unexplained) and not failure_report.has_failed(cluster):
             state = f"{cluster.state} {cluster.reason or ''}".rstrip()
@@ -188,7 +189,7 @@ def _lines(
         yield "sha256", outcome.model["sha256"]
         if pretrained_files.are_in(Path(outcome.results)):
             yield "loads with", f"from_pretrained or pipeline of transformers, from {outcome.results}"
-    if outcome.state == "Completed" and not (outcome.model or {}).get("round"):
+    if outcome.state == TrainingPhase.COMPLETED and not (outcome.model or {}).get("round"):
         printed = outcomes.printed_by_server(Path(outcome.results), _MOST_PRINTED_LINES + 1)
         if len(printed) > _MOST_PRINTED_LINES:
             printed[0] = f"… {outcomes.LOGS}/aggregator.log has the earlier lines"

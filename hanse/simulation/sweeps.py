@@ -17,6 +17,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
+from federation.api.reasons import TrainingPhase
 from federation.models import app_metrics, divergence, training_status
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
@@ -79,7 +80,9 @@ class Sweep:
         """The runs that have ended: the completed ones first, and of them the best."""
         ended = [trial.record for trial in self.trials if trial.record]
         ranked = selection.select(ended, sort=selection.main_metric(ended))
-        return sorted(ranked, key=lambda record: (record.state != "Completed", not record.can_be_best))
+        return sorted(
+            ranked, key=lambda record: (record.state != TrainingPhase.COMPLETED, not record.can_be_best)
+        )
 
     @property
     def groups(self) -> list[seed_groups.Group]:
@@ -166,7 +169,7 @@ class Sweep:
             return
         ended = sum(peer.record is not None for peer in self.trials)
         metrics = app_metrics.line({name: record.metrics[name] for name in record.main_metrics})
-        result = metrics if metrics and record.state == "Completed" else record.state
+        result = metrics if metrics and record.state == TrainingPhase.COMPLETED else record.state
         warning = " (diverged)" if record.shown_state != record.state else ""
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
 
@@ -187,7 +190,7 @@ class Sweep:
         lines = [
             sweep_picture.Line(
                 trials[record.run].label
-                + ("" if record.shown_state == "Completed" else f" ({record.shown_state})"),
+                + ("" if record.shown_state == TrainingPhase.COMPLETED else f" ({record.shown_state})"),
                 trials[record.run].curves.get(metric, ()),
                 record.metrics[metric],
                 has_diverged=bool(record.diverged),
@@ -255,7 +258,7 @@ def _runs_at_once(edges: int, cores: int) -> int:
 
 
 def interruption(sweep: Sweep) -> Interrupted:
-    completed = sum(record.state == "Completed" for record in sweep.ranking)
+    completed = sum(record.state == TrainingPhase.COMPLETED for record in sweep.ranking)
     listing = suggestions.command("runs", "list", "--tag", sweep.tag)
     return Interrupted(
         f"interrupted after {completed} of {len(sweep.trials)} runs; list them with: {listing}"
@@ -265,7 +268,9 @@ def interruption(sweep: Sweep) -> Interrupted:
 def problems(ranking: Sequence[Record]) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each cause once, and for each run that can continue."""
     causes = {
-        record.message: record for record in ranking if record.state not in ("Completed", "Interrupted")
+        record.message: record
+        for record in ranking
+        if record.state not in (TrainingPhase.COMPLETED, "Interrupted")
     }
     for message, record in causes.items():
         yield (

@@ -186,7 +186,7 @@ class Scene:
         path = self.directory / f"agent-{next(_numbers)}"
         leader.authority.write_credentials(path, identity)
         own = credentials.CredentialDirectory(path)
-        async with own.channel(leader.control_address, "coordinator.hanse.local") as channel:
+        async with own.channel(leader.listeners.control_address, "coordinator.hanse.local") as channel:
             agent = running_hub.Agent(channel)
             await agent.hello(installs_packages=bool(processor), processor=processor)
             await agent.offer("heart")

@@ -283,7 +283,7 @@ async def test_a_replaced_session_ends_though_nobody_reads_it(hub: Hub) -> None:
     async with hub.channel(await hub.join("zurich")) as channel:
         for _ in range(5):
             await Agent(channel).hello()
-        await waiting.until_async(lambda: len(hub.app.control_guard.open_calls()) == 1)
+        await waiting.until_async(lambda: len(hub.app.listeners.control_guard.open_calls()) == 1)
 
 
 # -- as an app's author, with the aggregator's key -------------------------------------------------

@@ -40,7 +40,7 @@ async def test_an_agent_returns_when_it_is_told_to(hub: LocalHub) -> None:
 
     assert delays()[0] == pytest.approx(0.3, abs=0.01)
     assert time.monotonic() - began >= 2 * admission.QUEUE_SECONDS + 0.3
-    assert not hub.app.control_guard.denied  # an alert counts denials
+    assert not hub.app.listeners.control_guard.denied  # an alert counts denials
 
 
 async def test_an_agent_that_knows_no_time_to_return_is_greeted(hub: LocalHub) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.operator import server
+from coordinator.operator import listeners, server
 from coordinator.operator.enrollment import authority, ca_rotation, ca_secrets
 from federation.trust import keys, pinning
 from federation.wire import hanse_pb2 as pb
@@ -38,7 +38,7 @@ async def hanse(scene: Scene, *arguments: str, code: int = 0) -> tuple[str, str]
 async def join(scene: Scene, leader: server.Coordinator) -> None:
     printed, _ = await hanse(scene, "token", "create", "--approve", "--hub", "hub.example:443", "-o", "json")
     invitation = json.loads(printed)
-    pinned = await pinning.dial(leader.enrollment_address, invitation["caHash"])
+    pinned = await pinning.dial(leader.listeners.enrollment_address, invitation["caHash"])
     async with pinned.channel as channel:
         csr_pem = keys.request(keys.generate())
         request = pb.JoinRequest(token=invitation["token"], cluster=scene.cluster, csr_pem=csr_pem)
@@ -62,7 +62,7 @@ async def test_a_hub_with_members_starts_only_with_its_own_ca_or_a_replacement(s
     await scene.end("a")
     await scene.api.delete("Secret", "hanse-ca", scene.system)
     scene.start("b")
-    with pytest.raises(server.StartFailure, match=f"is missing.*{scene.cluster}.*backup.*hanse ca replace"):
+    with pytest.raises(listeners.StartError, match=f"is missing.*{scene.cluster}.*backup.*hanse ca replace"):
         await scene.running.pop("b")
 
     foreign = ca_rotation.Keyring(authority.generate("hanse.local", dt.datetime.now(dt.UTC)))
@@ -71,7 +71,7 @@ async def test_a_hub_with_members_starts_only_with_its_own_ca_or_a_replacement(s
         ca_secrets.written({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, foreign)
     )
     scene.start("c")
-    with pytest.raises(server.StartFailure, match="has another CA"):
+    with pytest.raises(listeners.StartError, match="has another CA"):
         await scene.running.pop("c")
 
     await scene.api.delete("Secret", "hanse-ca", scene.system)

@@ -116,7 +116,7 @@ class Scene:
         port = server.add_secure_port("127.0.0.1:0", own.server_credentials())
         await server.start()
         self.servers.append(server)
-        channel = own.channel(self.hub.control_address, "coordinator.hanse.local")
+        channel = own.channel(self.hub.listeners.control_address, "coordinator.hanse.local")
         call = pb_grpc.ProgressStub(channel).Session()
         hello = pb.AggregatorHello(
             protocol=pb.ProtocolRange(oldest=1, newest=1), exchange_address=f"127.0.0.1:{port}"
@@ -158,8 +158,8 @@ async def scene(tmp_path: pathlib.Path, port: int) -> AsyncIterator[Scene]:
         endpoints = await scene.hub.start()
         scene.door.open(
             endpoints.control_server_name,
-            envoy.address(scene.hub.control_address, own_host=True),
-            envoy.address(scene.hub.enrollment_address, own_host=True),
+            envoy.address(scene.hub.listeners.control_address, own_host=True),
+            envoy.address(scene.hub.listeners.enrollment_address, own_host=True),
         )
         running = asyncio.create_task(scene.hub.run())
         while True:

@@ -458,7 +458,7 @@ async def aggregator(
     path = scene.directory / f"aggregator-{next(_numbers)}"
     leader.authority.write_credentials(path, identity)
     own = credentials.CredentialDirectory(path)
-    async with own.channel(leader.control_address, "coordinator.hanse.local") as channel:
+    async with own.channel(leader.listeners.control_address, "coordinator.hanse.local") as channel:
         session = pb_grpc.ProgressStub(channel).Session()
         hello = pb.AggregatorHello(
             protocol=pb.ProtocolRange(oldest=1, newest=1), exchange_address=EXCHANGE, server_name="x"

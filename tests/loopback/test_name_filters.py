@@ -110,7 +110,7 @@ async def test_without_a_filter_nothing_is_wrapped(scene: test_door.Scene, port:
 async def test_an_older_hub_behind_a_filter_is_named_as_the_cause(scene: test_door.Scene) -> None:
     """Its router passes each unknown server name to the enrollment listener."""
     _, identity = await scene.join()
-    with behind_filter(scene, routers.Refusal.ANSWERS, scene.hub.enrollment_address) as address:
+    with behind_filter(scene, routers.Refusal.ANSWERS, scene.hub.listeners.enrollment_address) as address:
         with pytest.raises(
             pinning.HubUnreachable, match=r"refuses the TLS server name enrollment\.hanse\.local"
         ):

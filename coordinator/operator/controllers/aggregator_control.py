@@ -133,6 +133,6 @@ class AggregatorControl:
                 return None
         try:
             return self._launcher.cleanup(training)
-        except (prerequisites.UnusableStore, runtimes.RuntimeFailure) as error:
+        except (prerequisites.UnusableStoreError, runtimes.RuntimeFailure) as error:
             _log.warning("journal not removed", uid=run.id, error=str(error))
             return None

@@ -16,7 +16,7 @@ CONTAINER = "kserve-container"
 def build_manifest(
     plan: service_objects.RunnableService, settings: service_objects.ServiceSettings
 ) -> dict[str, Any]:
-    """Return the manifest. Raises: model_stores.UnusableStore."""
+    """Return the manifest. Raises: model_stores.UnusableStoreError."""
     (deployment,) = (
         manifest for manifest in service_objects.build(plan, settings) if manifest["kind"] == "Deployment"
     )

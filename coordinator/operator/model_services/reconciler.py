@@ -325,7 +325,7 @@ class ModelServices:
             one_node = await cluster_objects.is_for_one_node(
                 self._api, namespace, store.claim or chosen.package_claim or ""
             )
-        except prerequisites.UnusableStore as error:
+        except prerequisites.UnusableStoreError as error:
             return _stalled(Reason.STORE_UNUSABLE, str(error))
         try:
             settings = await self._completed(namespace)

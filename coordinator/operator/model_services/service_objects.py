@@ -77,7 +77,7 @@ def build(plan: RunnableService, settings: ServiceSettings) -> list[Object]:
 
     The model's own objects follow once the addresses of all steps and of its source are known.
 
-    Raises: UnusableStore.
+    Raises: UnusableStoreError.
     """
     objects = [
         manifest for name, step in plan.steps.items() for manifest in _of_step(plan, name, step, settings)

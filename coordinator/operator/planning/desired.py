@@ -370,7 +370,7 @@ def _build_roster_member(
     if not membership.expected or membership.state is selection.State.WAITING:
         return RosterMember(membership.cluster, membership.expected, membership.reason, membership.message)
     # Use the edge's own report, even if the aggregator has lost an earlier client of the cluster.
-    if report is not None and report.state == "PREPARING":
+    if report is not None and report.state == snapshot.AssignmentState.PREPARING:
         return RosterMember(
             membership.cluster,
             expected=True,

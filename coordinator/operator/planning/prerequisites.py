@@ -194,7 +194,7 @@ JOURNALS: Final = ".journals"
 _CLAIM = re.compile(r"pvc://([a-z0-9]([-a-z0-9.]*[a-z0-9])?)((?:/[A-Za-z0-9][A-Za-z0-9._-]*)*)/?")
 
 
-class UnusableStore(ValueError):
+class UnusableStoreError(ValueError):
     """A hub on Kubernetes cannot use this store. The text says what to write instead."""
 
 
@@ -225,7 +225,7 @@ def model_store(
 
     default_claim, default_url: the hub's defaults. The URL takes precedence.
 
-    Raises: UnusableStore.
+    Raises: UnusableStoreError.
     """
     model = spec.model
     store_url = model.store or default_url
@@ -235,7 +235,7 @@ def model_store(
     if store_url.startswith("pvc://"):
         match = _CLAIM.fullmatch(store_url)
         if match is None:
-            raise UnusableStore(
+            raise UnusableStoreError(
                 f"spec.model.store {store_url}: "
                 "want pvc://CLAIM or pvc://CLAIM/DIRECTORY with letters, digits, "
                 "'.', '_' and '-'"
@@ -244,7 +244,7 @@ def model_store(
         is_default_claim = claim == default_claim
         return ModelStore(f"file://{MOUNT}{prefix}", f"pvc://{claim}{prefix}", claim, is_default_claim)
     if store_url.startswith("file://"):
-        raise UnusableStore(
+        raise UnusableStoreError(
             f"spec.model.store {store_url}: file:// is for simulations; use pvc://CLAIM or an object store"
         )
     url, endpoint = store_url.rstrip("/"), model.endpoint or ""
@@ -270,12 +270,12 @@ class FirstModelStore:
 def first_model_store(first: snapshot.FirstModel, mounted: str) -> FirstModelStore:
     """Return the store of a training's first model. mounted: the claim at MOUNT.
 
-    Raises: UnusableStore.
+    Raises: UnusableStoreError.
     """
     if first.url.startswith("pvc://"):
         match = _CLAIM.fullmatch(first.url)
         if match is None:
-            raise UnusableStore(
+            raise UnusableStoreError(
                 f"spec.model.from.url {first.url}: want pvc://CLAIM/FILE with letters, digits, '.', '_' "
                 "and '-'"
             )
@@ -284,7 +284,7 @@ def first_model_store(first: snapshot.FirstModel, mounted: str) -> FirstModelSto
             return FirstModelStore(f"file://{MOUNT}{path}")
         return FirstModelStore(f"file://{FIRST_MOUNT}{path}", claim)
     if first.url.startswith("file://"):
-        raise UnusableStore(
+        raise UnusableStoreError(
             f"spec.model.from: {first.url} is for simulations; use pvc://CLAIM/FILE or an object store"
         )
     credentials, endpoint = first.output.credentials, first.output.endpoint or ""
@@ -299,7 +299,7 @@ def ip_address(endpoint: str) -> tuple[str, int] | None:
         parts = urllib.parse.urlsplit(endpoint)
         host, port = parts.hostname or "", parts.port
     except ValueError as error:
-        raise UnusableStore(
+        raise UnusableStoreError(
             f"spec.model.endpoint {endpoint}: want a URL like https://10.0.0.5:9000 ({error})"
         ) from error
     try:

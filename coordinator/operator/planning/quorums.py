@@ -15,7 +15,7 @@ import dataclasses
 from collections.abc import Collection, Sequence
 
 from coordinator.aggregator import final_report, hub_messages
-from coordinator.aggregator.rounds import round_rules
+from coordinator.aggregator.rounds import instructions, round_rules
 from coordinator.operator.planning import selection, snapshot
 from coordinator.operator.planning.selection import Membership
 from federation.api import meta, reasons
@@ -234,7 +234,7 @@ def find_round_needs(snap: snapshot.Snapshot) -> hub_messages.Needs:
     return hub_messages.Needs(counters.asked or 0, counters.reported or 0, frozenset(counters.awaited or ()))
 
 
-_BEFORE_A_ROUND = frozenset({"", "WaitingForClients"})
+_BEFORE_A_ROUND = frozenset({"", instructions.Phase.WAITING_FOR_CLIENTS})
 
 
 def _find_missing_in_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> list[str]:

@@ -13,16 +13,18 @@ from coordinator.aggregator import hub_messages
 from coordinator.operator.planning import retries, snapshot
 from federation.api import meta, reasons
 from federation.api import training as training_api
+from federation.api.cluster import Acceptance
 from federation.wire.capabilities import Capability
 
 State = reasons.ClusterState
 Reason = reasons.ClusterReason
+AssignmentState = snapshot.AssignmentState
 
-AGREED = frozenset({"PREPARING", "RUNNING"})
+AGREED = frozenset({AssignmentState.PREPARING, AssignmentState.RUNNING})
 """The states that an edge reports after its policy has allowed the training."""
 
 
-_TOOK_PART = AGREED | {"STOPPED"}
+_TOOK_PART = AGREED | {AssignmentState.STOPPED}
 
 TRANSIENT_REFUSALS = frozenset({Reason.DATASET_UNAVAILABLE, Reason.HALTED})
 """Refusals that an owner usually ends soon. A started training waits for such an edge as for a lost link: it
@@ -92,7 +94,7 @@ def check_labels(training: snapshot.Training, cluster: snapshot.Cluster) -> Find
 
 
 def check_not_expelled(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    if cluster.acceptance != "Expelled":
+    if cluster.acceptance != Acceptance.EXPELLED:
         return None
     return Finding(
         State.LEFT,
@@ -108,7 +110,7 @@ def check_not_left(training: snapshot.Training, cluster: snapshot.Cluster) -> Fi
 
 
 def check_accepted(training: snapshot.Training, cluster: snapshot.Cluster) -> Finding | None:
-    if cluster.acceptance == "Accepted":
+    if cluster.acceptance == Acceptance.ACCEPTED:
         return None
     return Finding(
         State.EXCLUDED,
@@ -332,8 +334,8 @@ def _derive_membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Me
     if report is not None and _has_transient_refusal(name, report, snap):
         membership = _make_placed(name, State.WAITING, report.reason, report.message, agreed=False)
         return dataclasses.replace(membership, is_overdue=True)
-    if report is not None and report.state in ("REFUSED", "FAILED"):
-        refused = report.state == "REFUSED"
+    if report is not None and report.state in (AssignmentState.REFUSED, AssignmentState.FAILED):
+        refused = report.state == AssignmentState.REFUSED
         return Membership(
             name,
             State.REFUSED if refused else State.FAILED,
@@ -361,11 +363,11 @@ def _derive_membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Me
     if progress is not None and progress.state and report is not None and report.state in _TOOK_PART:
         # Expect it even if the aggregator reports a failed client, because the edge may restart it.
         return _make_placed(name, _parse_state(progress.state), progress.reason, progress.message)
-    if report is None or report.state in ("UNSPECIFIED", "STOPPED"):
+    if report is None or report.state in (AssignmentState.UNSPECIFIED, AssignmentState.STOPPED):
         return _make_placed(
             name, State.SELECTED, "", "The hub has asked its agent to take part.", agreed=False
         )
-    if report.state == "WAITING":
+    if report.state == AssignmentState.WAITING:
         # A claim is not bound in the first second of a pod, and the client of a drained node waits for
         # another node.
         expected = report.reason in reasons.CLIENT_HELD
@@ -380,7 +382,10 @@ def _derive_membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Me
 def _has_transient_refusal(name: str, report: snapshot.Report, snap: snapshot.Snapshot) -> bool:
     """Return whether a cluster of a started training has stopped for one of `TRANSIENT_REFUSALS`."""
     training = snap.training
-    if report.state not in ("REFUSED", "WAITING") or report.reason not in TRANSIENT_REFUSALS:
+    if (
+        report.state not in (AssignmentState.REFUSED, AssignmentState.WAITING)
+        or report.reason not in TRANSIENT_REFUSALS
+    ):
         return False
     previous = training.cluster_status(name)
     client = snap.aggregator.progress.clusters.get(name)
@@ -390,7 +395,7 @@ def _has_transient_refusal(name: str, report: snapshot.Report, snap: snapshot.Sn
     # Before its first message, a waiting cluster is waited for anyway, and one that never agreed stays out.
     had_agreed = previous.state in snapshot.TAKING_PART - {State.SELECTED}
     is_started = snap.aggregator.started or training.has_begun
-    withdraws = report.state == "REFUSED" and had_agreed and is_started
+    withdraws = report.state == AssignmentState.REFUSED and had_agreed and is_started
     # A model service does not wait for an evaluation without end.
     return (has_worked or withdraws) and training.evaluates is None
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime as dt
+import enum
 import functools
 import json
 from collections.abc import Collection, Mapping
@@ -229,13 +230,23 @@ class Cluster:
     joined_at: float = 0.0
 
 
+class AssignmentState(enum.StrEnum):
+    """The states that an edge reports; see the enum of this name in hanse.proto."""
+
+    UNSPECIFIED = "UNSPECIFIED"
+    PREPARING = "PREPARING"
+    RUNNING = "RUNNING"
+    REFUSED = "REFUSED"
+    FAILED = "FAILED"
+    STOPPED = "STOPPED"
+    WAITING = "WAITING"
+
+
 @dataclasses.dataclass(frozen=True)
 class Report:
-    """An edge's last report about its assignment. `state` is a name of the protobuf enum AssignmentState
-    without its prefix.
-    """
+    """An edge's last report about its assignment."""
 
-    state: str
+    state: AssignmentState
     reason: str = ""
     message: str = ""
     log_tail: tuple[str, ...] = ()

@@ -537,7 +537,8 @@ def _to_wire(assigned: Sequence[assignments.Assignment], settings: AssignmentSet
 def _report(status: pb.AssignmentStatus) -> snapshot.Report:
     try:
         name = pb.AssignmentState.Name(status.state).removeprefix("ASSIGNMENT_STATE_")
+        state = snapshot.AssignmentState(name)
     except ValueError:  # a state of a newer agent
-        name = "UNSPECIFIED"
+        state = snapshot.AssignmentState.UNSPECIFIED
     reason, message = untrusted_text.word(status.reason), untrusted_text.text(status.message)
-    return snapshot.Report(name, reason, message, untrusted_text.lines(status.log_tail))
+    return snapshot.Report(state, reason, message, untrusted_text.lines(status.log_tail))

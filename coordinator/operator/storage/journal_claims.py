@@ -20,7 +20,7 @@ def claim_of(spec: training_api.FederatedTrainingSpec, settings: config.Coordina
     default_claim = settings.kubernetes.models_claim
     try:
         return prerequisites.model_store(spec, default_claim, settings.model_store).claim or default_claim
-    except prerequisites.UnusableStore:
+    except prerequisites.UnusableStoreError:
         return ""
 
 

@@ -41,7 +41,7 @@ async def store_of(
     assert kubernetes is not None
     try:
         models = prerequisites.model_store(spec, kubernetes.models_claim, settings.model_store)
-    except prerequisites.UnusableStore:
+    except prerequisites.UnusableStoreError:
         return None
     claim = models.claim or kubernetes.models_claim
     try:

@@ -88,7 +88,7 @@ class Exports:
             await self._runtime.start(workload)
         except runtimes.WorkloadExists:
             pass  # an earlier hub has started it, and its end is reported too
-        except (prerequisites.UnusableStore, runtimes.RuntimeFailure) as error:
+        except (prerequisites.UnusableStoreError, runtimes.RuntimeFailure) as error:
             self._finish(uid, "", sentences.sentence(str(error)))
         return due_at(training, round_number, self._exports[uid])
 

@@ -109,7 +109,7 @@ class PodLauncher:
             runtime_class = self.kubernetes.confidential_runtime_class
             if training.spec.confidential and not runtime_class:
                 runtime_class = await confidential_pod.installed_runtime_class(self.api)
-        except prerequisites.UnusableStore as error:
+        except prerequisites.UnusableStoreError as error:
             raise runtimes.WorkloadImpossible(name, str(error)) from error
         except errors.KubernetesError as error:
             raise jobs.not_started(name, error) from error
@@ -260,7 +260,7 @@ class PodLauncher:
     def cleanup(self, training: snapshot.Training) -> runtimes.Workload:
         """Return the workload that deletes the journal of a training that was deleted while it was running.
 
-        Raises: UnusableStore.
+        Raises: UnusableStoreError.
         """
         store = self._model_store(training)
         journal = str(_journal_of(training))
@@ -287,7 +287,7 @@ class PodLauncher:
         """Return the workload that logs a training in its MLflow server. It alone has the server's
         credentials, and runs no app.
 
-        Raises: UnusableStore.
+        Raises: UnusableStoreError.
         """
         mlflow = training.spec.tracking.mlflow
         if mlflow is None:

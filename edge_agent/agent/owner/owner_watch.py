@@ -291,7 +291,7 @@ class Owner:
         if not any(rule.queue for rule in policy.spec.rules):
             return False
         try:
-            if await jobs.kueue_workloads(self._api) is not None:
+            if await jobs.find_kueue_kind(self._api) is not None:
                 return False
         except errors.KubernetesError:  # the status cannot be written either, and that is tried again
             return False

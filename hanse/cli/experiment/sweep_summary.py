@@ -8,6 +8,7 @@ from pathlib import Path
 
 import typer
 
+from federation.api.reasons import TrainingPhase
 from hanse.cli.common import output
 from hanse.display import tables
 from hanse.results import selection
@@ -45,7 +46,7 @@ def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
             typer.echo(f"{label:<13}{tables.plain(text)}")
     if sweep.is_interrupted:
         raise sweeps.interruption(sweep)
-    if any(record.state != "Completed" for record in ranking):
+    if any(record.state != TrainingPhase.COMPLETED for record in ranking):
         raise typer.Exit(output.FAILED)
 
 

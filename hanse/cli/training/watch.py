@@ -7,6 +7,7 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
+from federation.api.reasons import TrainingPhase
 from federation.models import training_status
 from federation.models.training_view import Training
 from hanse.cli.common import options, output, times
@@ -41,7 +42,7 @@ def to_the_end(
     else:
         for line in trainings.ending(session, training):
             Console().print(line, highlight=False, markup=False, soft_wrap=True)
-    if training.phase != "Completed":
+    if training.phase != TrainingPhase.COMPLETED:
         raise typer.Exit(output.FAILED)
 
 

@@ -29,6 +29,7 @@ from typing import Any
 from federation import gate_key
 from federation.api import failures, sentences
 from federation.api import training as training_api
+from federation.api.reasons import TrainingPhase
 from federation.apps import environment as app_environment
 from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree, write_private_file
@@ -497,7 +498,7 @@ class Simulation:
     async def _statuses(self, coordinator: Child, state: Path) -> monitor.Statuses:
         """Yield the training's status, as published by the coordinator, after each change."""
         async for change, status in _changes(coordinator, self._plan, state):
-            if self._options.resumed and status and status.phase == "Suspended":
+            if self._options.resumed and status and status.phase == TrainingPhase.SUSPENDED:
                 continue  # from before `_resume`
             if status and self._missing_files:
                 status = missing_files.explained(status, self._missing_files)
@@ -517,7 +518,7 @@ class Simulation:
         """
         coordinator.send(signal.SIGUSR1)
         async for change, status in _changes(coordinator, self._plan, state):
-            if status and status.phase in ("Completed", "Failed"):
+            if status and status.phase in (TrainingPhase.COMPLETED, TrainingPhase.FAILED):
                 self._live_status.apply(change)
                 yield status
 

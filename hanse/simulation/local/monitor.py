@@ -13,6 +13,7 @@ import dataclasses
 import time
 from collections.abc import AsyncIterator, Callable
 
+from federation.api.reasons import TrainingPhase
 from federation.api.training import MetricsEntry
 from federation.models import training_status
 from federation.models.training_status import Status
@@ -163,7 +164,10 @@ class Monitor:
             async with asyncio.timeout(STORING_SECONDS):
                 async for status in end_early():
                     self._status = training_status.of_simulation(status)
-        if self._status.phase in ("Completed", "Failed"):  # it has ended by itself meanwhile
+        if self._status.phase in (
+            TrainingPhase.COMPLETED,
+            TrainingPhase.FAILED,
+        ):  # it has ended by itself meanwhile
             return self.outcome()
         outcome.model = self.outcome().model
         return outcome
@@ -205,7 +209,7 @@ class Monitor:
         if len(connected) < self._edges:
             return False
         reason = self._status.condition("QuorumReached").reason
-        return reason in _NO_QUORUM and self._status.phase in ("Pending", "Waiting")
+        return reason in _NO_QUORUM and self._status.phase in (TrainingPhase.PENDING, TrainingPhase.WAITING)
 
     def _record(self, status: Status) -> None:
         self._status = status

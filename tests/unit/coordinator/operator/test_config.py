@@ -8,7 +8,7 @@ from pathlib import Path
 import pydantic
 import pytest
 
-from coordinator.operator import cluster_hub, config, server
+from coordinator.operator import cluster_hub, config, listeners
 
 
 @pytest.mark.parametrize(
@@ -48,7 +48,7 @@ def test_it_refuses_before_it_asks_anybody(tmp_path: Path, monkeypatch: pytest.M
         state_directory=tmp_path / "state",
         kubernetes=config.KubernetesConfig(kubeconfig=tmp_path / "none"),
     )
-    with pytest.raises(server.StartFailure, match="install it there, or write ml-hub into"):
+    with pytest.raises(listeners.StartError, match="install it there, or write ml-hub into"):
         asyncio.run(cluster_hub.serve(settings, asyncio.Event()))
     assert not (tmp_path / "state").exists()
 

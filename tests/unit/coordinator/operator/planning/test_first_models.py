@@ -66,5 +66,5 @@ def test_what_an_aggregator_mounts_for_it(url: str, mounted: str, want: tuple[st
     store = prerequisites.first_model_store(snapshot.FirstModel(url, "", output), mounted)
     assert (store.url, store.claim, store.secret) == want
     for refused_url in ("pvc://m/.journals/u", "file:///etc/x"):
-        with pytest.raises(prerequisites.UnusableStore):
+        with pytest.raises(prerequisites.UnusableStoreError):
             prerequisites.first_model_store(snapshot.FirstModel(refused_url, "", output), mounted)

@@ -62,13 +62,13 @@ REFUSED = {
 @pytest.mark.parametrize(("store", "want"), REFUSED.values(), ids=REFUSED)
 def test_what_cannot_be_used_is_refused_with_the_way_out(store: str, want: str) -> None:
     """The sentence says what to write instead."""
-    with pytest.raises(prerequisites.UnusableStore, match=want):
+    with pytest.raises(prerequisites.UnusableStoreError, match=want):
         prerequisites.model_store(specs.spec(model={"store": store}), "hanse-models")
 
 
 def test_an_endpoint_that_is_no_address_is_refused() -> None:
     """Before anything is made of it."""
-    with pytest.raises(prerequisites.UnusableStore, match=r"spec.model.endpoint https://10.0.0.5:x"):
+    with pytest.raises(prerequisites.UnusableStoreError, match=r"spec.model.endpoint https://10.0.0.5:x"):
         prerequisites.model_store(
             specs.spec(model={"store": "s3://b/x", "endpoint": "https://10.0.0.5:x"}), "models"
         )
