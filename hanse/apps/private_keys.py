@@ -1,7 +1,6 @@
 """Reads the private keys with which people sign apps: PEM, OpenSSH, and cosign's encrypted format.
 
-cosign encrypts PKCS #8 with scrypt and NaCl's secretbox. `cryptography` lacks its cipher XSalsa20, so that is
-here. It only ever decrypts the user's own key file. Source: Bernstein, Extending the Salsa20 nonce.
+cosign encrypts PKCS #8 with scrypt and NaCl's secretbox.
 """
 
 from __future__ import annotations
@@ -9,20 +8,18 @@ from __future__ import annotations
 import base64
 import json
 import re
-import struct
 from collections.abc import Callable
 
+import nacl.exceptions
+import nacl.secret
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
-from cryptography.hazmat.primitives import poly1305, serialization
+from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.kdf import scrypt
 
 from federation.apps import errors, signatures
 
 _COSIGN = re.compile(r"-----BEGIN ENCRYPTED (?:SIGSTORE|COSIGN) PRIVATE KEY-----([^-]+)-----END")
 _MOST_SCRYPT_WORK = 2**21  # N * r * p: four times what cosign uses, and 256 MiB
-_WORD = 0xFFFFFFFF
-_COLUMNS = ((0, 4, 8, 12), (5, 9, 13, 1), (10, 14, 2, 6), (15, 3, 7, 11))
-_ROWS = ((0, 1, 2, 3), (5, 6, 7, 4), (10, 11, 8, 9), (15, 12, 13, 14))
 
 
 def load(text: str, source: str, password: Callable[[], bytes]) -> signatures.PrivateKey:
@@ -37,7 +34,7 @@ def load(text: str, source: str, password: Callable[[], bytes]) -> signatures.Pr
     except UnsupportedAlgorithm as error:
         advice = "run `pip install bcrypt`" if "bcrypt" in str(error) else "use another key"
         raise errors.UnusableSignature(f"{source} cannot be read ({error}); {advice}") from error
-    except (ValueError, LookupError, TypeError, OverflowError, struct.error) as error:
+    except (ValueError, LookupError, TypeError, OverflowError) as error:
         raise errors.UnusableSignature(
             f"{source} is no private key; make one with `cosign generate-key-pair` or `ssh-keygen -t ecdsa`"
         ) from error
@@ -70,31 +67,13 @@ def _decrypt(encoded: str, password: bytes) -> bytes:
     key = scrypt.Scrypt(base64.b64decode(document["kdf"]["salt"]), 32, cost, block_size, lanes).derive(
         password
     )
-    box = base64.b64decode(document["ciphertext"])
-    tag, ciphertext = box[:16], box[16:]
-    stream = _xsalsa20(key, base64.b64decode(document["cipher"]["nonce"]), 32 + len(ciphertext))
-    poly1305.Poly1305.verify_tag(stream[:32], ciphertext, tag)
-    return bytes(byte ^ mask for byte, mask in zip(ciphertext, stream[32:], strict=True))
-
-
-def _xsalsa20(key: bytes, nonce: bytes, length: int) -> bytes:
-    mixed = _mixed(_state(key, nonce[:16]))
-    subkey = struct.pack("<8I", *(mixed[index] for index in (0, 5, 10, 15, 6, 7, 8, 9)))
-    stream = bytearray()
-    for block in range(length // 64 + 1):
-        state = _state(subkey, nonce[16:] + block.to_bytes(8, "little"))
-        stream += struct.pack("<16I", *(sum(pair) & _WORD for pair in zip(state, _mixed(state), strict=True)))
-    return bytes(stream[:length])
-
-
-def _state(key: bytes, position: bytes) -> tuple[int, ...]:
-    return struct.unpack("<16I", b"expa" + key[:16] + b"nd 3" + position + b"2-by" + key[16:] + b"te k")
-
-
-def _mixed(state: tuple[int, ...]) -> list[int]:
-    words = list(state)
-    for quarter in (_COLUMNS + _ROWS) * 10:
-        for step, bits in enumerate((7, 9, 13, 18)):
-            total = (words[quarter[step]] + words[quarter[step - 1]]) & _WORD
-            words[quarter[(step + 1) % 4]] ^= (total << bits | total >> (32 - bits)) & _WORD
-    return words
+    ciphertext, nonce = (
+        base64.b64decode(document["ciphertext"]),
+        base64.b64decode(document["cipher"]["nonce"]),
+    )
+    try:
+        return nacl.secret.SecretBox(key).decrypt(ciphertext, nonce)
+    except nacl.exceptions.ValueError:
+        raise  # the nonce has a wrong length, so the file is damaged
+    except nacl.exceptions.CryptoError as error:
+        raise InvalidSignature from error
