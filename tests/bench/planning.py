@@ -122,7 +122,7 @@ class PlanningHub:
         for number in range(size.clusters):
             name = f"edge-{number:04}"
             for assignment in self._agents.assigned(name):
-                self._agents.report(name, assignment.uid, snapshot.Report("RUNNING"))
+                self._agents.report(name, assignment.uid, snapshot.Report(snapshot.AssignmentState.RUNNING))
         await self._settle()
         for number in range(size.trainings):
             entry = self._aggregators.find("bench", f"training-{number:03}")

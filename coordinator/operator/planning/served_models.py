@@ -199,7 +199,10 @@ def _model(name: str, training: Trained) -> service.ModelInService:
 
 
 def store_of(model: service.ModelInService) -> prerequisites.ModelStore:
-    """Return the store of a model. Its URL is that of the model's own directory. Raises: UnusableStoreError."""
+    """Return the store of a model. Its URL is that of the model's own directory.
+
+    Raises: UnusableStoreError.
+    """
     secret = training.SecretReference(secret_name=model.secret_name) if model.secret_name else None
     output = training.ModelOutput.model_construct(
         store=model.uri, endpoint=model.endpoint, credentials=secret
