@@ -13,6 +13,7 @@ collected, which no template makes.
 
 from __future__ import annotations
 
+import asyncio
 import collections
 import contextlib
 import logging
@@ -132,6 +133,48 @@ class Pace:
             return False
         self._frames -= 1
         return True
+
+
+class Batches:
+    """Decides when the link sends lines. It belongs to the link's thread.
+
+    lines: None if this client collects none.
+    """
+
+    def __init__(self, lines: Lines | None, clock: Callable[[], float]) -> None:
+        self._lines, self._pace = lines, Pace(clock)
+        self._is_due = False
+        self.offer = pb.OUTPUT_OFFER_NONE if lines is None else pb.OUTPUT_OFFER_LINES
+        self.is_wanted = False
+        """Whether the aggregator of the current session has asked for lines."""
+
+    def flush(self) -> None:
+        """Make all text due, also an unfinished line."""
+        if self._lines is not None:
+            self._lines.finish_lines()
+            self._is_due = True
+
+    def take_due(self) -> pb.AppOutput | None:
+        """Return the batch to send now, if any."""
+        was_due, self._is_due = self._is_due, False
+        batch = self._lines.take() if was_due and self._lines else None
+        return batch if self.is_wanted else None
+
+    def take_last(self) -> pb.AppOutput | None:
+        """Return all text of a client that fails before its first session."""
+        self.flush()
+        return self._lines.take() if self._lines else None
+
+    async def watch(self, on_due: Callable[[], None]) -> None:
+        """Make lines due while the app works. It never returns."""
+        while self._lines is not None:
+            if not self.is_wanted:
+                self._lines.take()  # they must not leave later, under another rule
+            elif self._lines and self._pace.take_turn():
+                self._is_due = True
+                on_due()
+            await asyncio.sleep(POLL_SECONDS)
+        await asyncio.Event().wait()
 
 
 class _CopiedStream:

@@ -173,7 +173,7 @@ class Client:
     @property
     def has_a_part(self) -> bool:
         """Whether some bytes of an unfinished download have arrived."""
-        return bool(self.link._incoming.arrived_bytes)
+        return bool(self.link.downloads.incoming.arrived_bytes)
 
     def end(self) -> link.End:
         """Wait until the conversation is over."""

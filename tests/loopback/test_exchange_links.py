@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
-from edge_agent.client import link
+from edge_agent.client import dialer
 from federation.trust import pinning
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
@@ -176,7 +176,7 @@ def test_a_client_whose_certificate_has_ended_comes_back_with_the_next(
     """The client connects repeatedly and is refused. It uses the new certificate as soon as
     there is one.
     """
-    monkeypatch.setattr(link, "POLL_SECONDS", 0.05)
+    monkeypatch.setattr(dialer, "POLL_SECONDS", 0.05)
     federation.expect("zurich")
     ended = federation.authority.expired(fakes.identity("zurich")).directory(federation.directory / "zurich")
     client = fakes.Client(proxy.address, ended, "zurich", echo)

@@ -12,7 +12,7 @@ import pytest
 from flwr.app import Message
 
 from coordinator.aggregator import driver, service
-from edge_agent.client import link, saved_state
+from edge_agent.client import downloads, saved_state
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.audit import events
@@ -216,7 +216,7 @@ def test_a_round_closes_while_the_link_is_down(federation, proxy, pool, has_a_pa
 
 def test_a_gate_counts_and_audits_the_bytes_that_leave(federation, edge, monkeypatch):
     """The limit has room for one plain reply and two differences, but not for three plain replies."""
-    monkeypatch.setattr(link, "POSITION_SECONDS", 0)
+    monkeypatch.setattr(downloads, "POSITION_SECONDS", 0)
     edge.publish(egress_bytes_per_day=7 * MB)
     edge.open()
     client = fakes.Client(
