@@ -2,14 +2,16 @@
 
 An assignment passes through these modules in order:
 
-1. `hub_link` receives assignments from the hub, and sends reports back.
-2. `agent` runs the event loop. It asks `edge_agent.policy` for a decision on each assignment.
-3. `lifecycle` (pure) is the state machine of an assignment. It takes `events`, and returns `instructions`
+1. `hub_link` receives assignments from the hub. `hub_sender` sends offers and reports back.
+2. `agent` runs the event loop.
+3. `decider` asks `edge_agent.policy` and the privacy budget for a decision on each assignment.
+4. `lifecycle` (pure) is the state machine of an assignment. It takes `events`, and returns `instructions`
    such as "start the client".
-4. `agent` carries out the instructions through a backend in `platforms`: `process_backend` starts local
+5. `client_runner` carries them out through a backend in `platforms`: `process_backend` starts local
    processes, `machine` starts them in sandboxes, and `kubernetes_backend` starts Jobs in one namespace.
-5. `client_supervisor` starts and stops the workload that the backend has prepared.
+6. `client_supervisor` starts and stops the workload that the backend has prepared.
 
-`membership` joins the federation and renews certificates. `owner` reads the owner's data sets and
-policies, and `gate_control` tells the gate what may pass. Start reading in `app` and `lifecycle`.
+`membership` joins the federation and renews certificates. `owner` reads the owner's data sets and policies,
+`owner_view` says what their statuses show, and `gate_control` tells the gate what may pass. Start reading in
+`agent` and `lifecycle`.
 """

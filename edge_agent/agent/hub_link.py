@@ -1,34 +1,28 @@
-"""The agent's session with the hub. It sends offers, states, heartbeats and log lines, and receives
-assignments.
+"""Keeps the agent's session with the hub open, and receives assignments. `hub_sender` writes to it.
 
-After each reconnect both sides send their complete current state, so a lost connection loses no information,
-and queues are bounded by the number of assignments. Clients keep running while the hub is unreachable. The
-link acts on the typed reason of a denial, never on its text.
+After each reconnect both sides send their complete current state, so a lost connection loses no information.
+Clients keep running while the hub is unreachable. The link acts on the typed reason of a denial, never on its
+text.
 """
 
 from __future__ import annotations
 
 import asyncio
-import collections
 import contextlib
-import json
 import math
 import random
 import secrets
 import sys
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable
 
 import grpc
 import grpc.aio
 
-from edge_agent.agent import credentials, instructions
-from edge_agent.agent.datasets import offers
-from edge_agent.policy import summaries
-from federation.api import policy, reasons
+from edge_agent.agent import credentials, hub_sender
 from federation.api.text import untrusted_text
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
-from federation.trust import calls, directory, following
+from federation.trust import calls, directory
 from federation.trust import credentials as trust
 from federation.wire import (
     assignments,
@@ -36,10 +30,8 @@ from federation.wire import (
     denials,
     hanse_pb2,
     hanse_pb2_grpc,
-    offered,
     protocol,
     served_models,
-    texts,
 )
 from federation.wire.capabilities import Capability
 
@@ -47,14 +39,6 @@ _log = logs.get_logger(__name__)
 
 WELCOME_TIMEOUT_SECONDS = 10.0
 """Time limit from connecting to the hub's welcome message. After it the hub counts as unreachable."""
-
-GREETING_OFFER_BYTES = 16 * 1024
-"""A longer list of data sets follows the welcome. On a slow line it would use up the time for the welcome."""
-
-MAXIMUM_WAITING_LINES = 2000
-"""How many log lines are queued while the hub is unreachable or slow. The oldest are dropped; the log files
-at the edge are complete.
-"""
 
 LEAVING_DELAY_SECONDS = 1.0
 """Delay between attempts to tell the hub that this edge leaves. The hub may be unreachable, or too old to
@@ -70,10 +54,6 @@ HAS_COPY = (
 )
 
 MAXIMUM_HUB_NAME_CHARACTERS = 253
-
-LINES_PER_MESSAGE = 200
-LINE_CHARACTERS = 2000
-
 
 ENDS_THE_AGENT = frozenset(
     {
@@ -99,11 +79,11 @@ class PermanentlyDenied(Exception):
         self.reason = reason
 
 
-class _SessionEnded(Exception):
+class _SessionEndedError(Exception):
     """The session has ended; a new one may be opened."""
 
 
-class _Contested(Exception):
+class _ContestedError(Exception):
     """Another agent has this cluster's session."""
 
     def __init__(self, goodbye: hanse_pb2.Goodbye) -> None:
@@ -111,7 +91,7 @@ class _Contested(Exception):
         self.is_duplicate = goodbye.reason == denials.Reason.DUPLICATE_AGENT
 
 
-class _Deferred(Exception):
+class _DeferredError(Exception):
     """The hub is greeting other agents, and has named a time to return."""
 
     def __init__(self, delay_seconds: float) -> None:
@@ -127,10 +107,8 @@ OnAssignments = Callable[[str, tuple[assignments.Checked, ...]], None]
 OnServed = Callable[[str, tuple[served_models.ServedModel, ...]], None]
 """Receives the hub's name and its complete list of models to serve."""
 
-Servings = Callable[[], Mapping[tuple[str, str], served_models.Status]]
 
-
-async def not_explained() -> str:
+async def explain_nothing() -> str:
     return ""
 
 
@@ -140,35 +118,25 @@ class Link:
     def __init__(
         self,
         channel: trust.ReloadingChannel,
+        sender: hub_sender.Sender,
         *,
         agent_version: str,
         rng: random.Random,
         on_assignments: OnAssignments,
-        reports: Callable[[], Iterable[instructions.Report]],
         hub_address: str = "",
         on_connection: Callable[[bool], None] = lambda _: None,
-        explain: Callable[[], Awaitable[str]] = not_explained,
-        leaving: asyncio.Event | None = None,
+        explain: Callable[[], Awaitable[str]] = explain_nothing,
         on_served: OnServed | None = None,
-        servings: Servings = dict,
-        follower: following.Follower | None = None,
         processor: str = "",
-        evicted: asyncio.Event | None = None,
         on_duplicate: Callable[[str], None] = lambda _: None,
         on_copy: Callable[[], None] = lambda: None,
     ) -> None:
-        """`reports` returns the last report of each assignment, which each new session
-        sends.
+        """Store the callbacks, without connecting.
 
         hub_address: the address of aggregators too, if the hub has one address for all.
         on_connection: called with True when a session opens and with False when it ends.
         explain: called when no session opens; returns a sentence for the owner, or nothing if gRPC's is best.
-        leaving: once it is set, the link tells the hub that this edge leaves, and the hub ends the
-            membership.
         on_served: None if this edge cannot serve models.
-        servings: returns the last status of each model service, which each new session sends.
-        follower: learns the hub's trust bundle, and knows that of the agent and its clients.
-        evicted: once it is set, the link tells the hub that this pod is being evicted.
         on_duplicate: called with a sentence for the owner when the hub refuses this agent as a duplicate.
         on_copy: called when the hub refuses another agent that has this one's certificate.
         """
@@ -177,58 +145,17 @@ class Link:
         self._processor = processor
         self._rng = rng
         self._on_assignments = on_assignments
-        self._current_reports = reports
+        self._sender = sender
         self._hub_address = hub_address
         self._on_connection = on_connection
         self._explain = explain
-        self._follower = follower or following.Follower()
-        self._leaving = asyncio.Event() if leaving is None else leaving
-        self._offers: list[hanse_pb2.OfferedDataset] = []
-        self._offers_changed = False
-        self._reports: dict[str, instructions.Report] = {}
-        self._on_served, self._current_servings = on_served, servings
-        self._servings: dict[tuple[str, str], served_models.Status] = {}
-        self._is_asked_to_serve = False
-        """Whether the hub of this session knows model services. An older one would end the session."""
-        self._lines: collections.deque[tuple[str, str]] = collections.deque(maxlen=MAXIMUM_WAITING_LINES)
-        self._has_pending = asyncio.Event()
-        self._write_lock = asyncio.Lock()
-        self._evicted = asyncio.Event() if evicted is None else evicted
+        self._on_served = on_served
         self._on_duplicate, self._on_copy = on_duplicate, on_copy
         self._instance = secrets.token_hex(16)
         self._is_duplicate = False
         self.is_contested = False
         """Whether the hub's last answer was that another agent has the session."""
         self.connected = False
-
-    def offer(self, datasets: Sequence[offers.Offer], policies: Sequence[policy.EdgePolicy] = ()) -> None:
-        """Send the offered data sets to the hub, now and in each new session. If there are too many, send the
-        first ones.
-        """
-        fitting = offered.that_fit(_offered(dataset, policies) for dataset in datasets)
-        if fitting != self._offers:
-            if len(fitting) < len(datasets):
-                _log.warning(
-                    "the hub cannot list all data sets with their labels; the last by name are not offered",
-                    count=len(datasets) - len(fitting),
-                )
-            self._offers, self._offers_changed = fitting, True
-            self._has_pending.set()
-
-    def report(self, report: instructions.Report) -> None:
-        """Report an assignment's state to the hub. Of several queued reports, only the last is sent."""
-        self._reports.pop(report.uid, None)
-        self._reports[report.uid] = report
-        self._has_pending.set()
-
-    def serving(self, key: tuple[str, str], status: served_models.Status) -> None:
-        """Report what answers for a model service. key: its namespace and name."""
-        self._servings[key] = status
-        self._has_pending.set()
-
-    def log_lines(self, uid: str, lines: Iterable[str]) -> None:
-        self._lines.extend((uid, line[:LINE_CHARACTERS]) for line in lines)
-        self._has_pending.set()
 
     async def run(self) -> None:
         """Keep a session open until cancelled, and reconnect with backoff.
@@ -238,18 +165,21 @@ class Link:
         failures = 0
         while True:
             try:
-                async with self._session() as session:
+                async with self._open_session() as (call, welcome):
                     failures = 0
-                    await self._serve(*session)
-            except _Contested as contested:
+                    self._sender.on_welcome(welcome)
+                    await tasks.together(
+                        self._receive_from_hub(call, welcome.hub), self._sender.run(call, welcome)
+                    )
+            except _ContestedError as contested:
                 failures = 0
-                await self._give_way(contested)
-            except _Deferred as deferred:
+                await self._wait_for_other_agent(contested)
+            except _DeferredError as deferred:
                 failures = 0
                 _log.info("hub is busy", delay_seconds=round(deferred.delay_seconds, 3))
                 await self._back_off(deferred.delay_seconds)
             except (
-                _SessionEnded,
+                _SessionEndedError,
                 asyncio.InvalidStateError,  # of a write to a call that has ended
                 grpc.aio.AioRpcError,
                 TimeoutError,
@@ -264,7 +194,7 @@ class Link:
                 _log.warning("hub is away", error=reason, attempt=failures, delay_seconds=round(delay, 3))
                 await self._back_off(delay)
 
-    async def _give_way(self, contested: _Contested) -> None:
+    async def _wait_for_other_agent(self, contested: _ContestedError) -> None:
         if contested.is_duplicate and not self._is_duplicate:
             _log.error("this agent is a duplicate", error=str(contested))
         elif not self.is_contested:
@@ -278,34 +208,32 @@ class Link:
         """Wait before the next try. An edge that leaves waits only LEAVING_DELAY_SECONDS, because its pod is
         about to end.
         """
-        if self._leaving.is_set():
+        if self._sender.leaving.is_set():
             await asyncio.sleep(LEAVING_DELAY_SECONDS)
             return
-        await tasks.at_most(seconds, self._leaving.wait())
+        await tasks.at_most(seconds, self._sender.leaving.wait())
 
-    def _connected(self, connected: bool) -> None:
+    def _set_connected(self, connected: bool) -> None:
         if connected != self.connected:
             self.connected = connected
             self._on_connection(connected)
 
     @contextlib.asynccontextmanager
-    async def _session(self) -> AsyncIterator[tuple[grpc.aio.StreamStreamCall, hanse_pb2.AgentWelcome]]:
+    async def _open_session(self) -> AsyncIterator[tuple[grpc.aio.StreamStreamCall, hanse_pb2.AgentWelcome]]:
         async with self._channel.use() as channel:
             stub = hanse_pb2_grpc.ControlStub(channel)
             call = stub.Session()
-            self._follower.announce("")  # this session may be with an older hub
+            self._sender.follower.announce("")  # this session may be with an older hub
             try:
-                offers_now = hanse_pb2.OfferedDatasets(datasets=self._offers)
-                self._offers_changed = False
                 hello = hanse_pb2.AgentHello(
                     protocol=hanse_pb2.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST),
                     agent_version=self._agent_version,
                     processor=self._processor,
                     python="{}.{}".format(*sys.version_info[:2]),  # one builder makes all images of an edge
-                    bundle_sha256=self._follower.held,
+                    bundle_sha256=self._sender.follower.held,
                     instance=self._instance,
                     is_duplicate=self._is_duplicate,
-                    datasets=offers_now if offers_now.ByteSize() <= GREETING_OFFER_BYTES else None,
+                    datasets=self._sender.take_offers_for_hello(),
                     **capabilities.flags(
                         hanse_pb2.AgentHello, without=[] if self._on_served else [Capability.SERVING]
                     ),
@@ -317,127 +245,49 @@ class Link:
                 if first.WhichOneof("body") == "goodbye":
                     _handle_goodbye(first.goodbye)
                 if first.WhichOneof("body") != "welcome":
-                    raise _SessionEnded("the hub did not begin with a welcome")
+                    raise _SessionEndedError("the hub did not begin with a welcome")
                 _check_welcome(first.welcome)
                 self.is_contested = self._is_duplicate = False
-                self._connected(connected=True)
+                self._set_connected(connected=True)
                 failpoints.reach("agent.session-open")
                 _log.info("session open", protocol=first.welcome.protocol)
                 yield call, first.welcome
             finally:
                 call.cancel()
-                self._connected(connected=False)
-
-    async def _serve(self, call: grpc.aio.StreamStreamCall, welcome: hanse_pb2.AgentWelcome) -> None:
-        self._offers_changed |= not welcome.has_datasets
-        self._is_asked_to_serve, of_hub = False, capabilities.named_in(welcome)
-        for report in self._current_reports():
-            self._reports.setdefault(report.uid, report)
-        self._has_pending.set()
-        await tasks.together(
-            self._receive_from_hub(call, welcome.hub),
-            self._send_all(call, of_hub),
-            self._send_leaving(call),
-            self._send_bundles(call),
-            *([self._send_eviction(call)] if Capability.EVICTION in of_hub else []),
-            self._send_heartbeats(call, welcome.heartbeat_interval_seconds),
-        )
+                self._set_connected(connected=False)
 
     async def _receive_from_hub(self, call: grpc.aio.StreamStreamCall, hub: str) -> None:
         while True:
             message = await _read(call)
             kind = message.WhichOneof("body")
             if kind == "assignments":
-                self._on_assignments(hub, _readable(message.assignments, self._hub_address))
+                self._on_assignments(hub, _parse_assignments(message.assignments, self._hub_address))
             elif kind == "served" and self._on_served is not None:
-                self._on_served(hub, _served(message.served))
-                if not self._is_asked_to_serve:
-                    self._is_asked_to_serve = True
-                    self._servings = {**self._current_servings(), **self._servings}
-                    self._has_pending.set()
+                self._on_served(hub, _parse_served_models(message.served))
+                self._sender.on_served_models()
             elif kind == "bundle":
-                self._follower.announce(message.bundle.sha256)
+                self._sender.follower.announce(message.bundle.sha256)
             elif kind == "duplicate":
                 _log.warning("the hub refuses a second agent with this edge's certificate; find that copy")
                 self._on_copy()
             elif kind == "goodbye":
                 _handle_goodbye(message.goodbye)
 
-    async def _send_all(self, call: grpc.aio.StreamStreamCall, of_hub: frozenset[Capability]) -> None:
-        while True:
-            await self._has_pending.wait()
-            self._has_pending.clear()
-            if self._offers_changed:
-                self._offers_changed = False
-                datasets = hanse_pb2.OfferedDatasets(datasets=self._offers)
-                await self._send(call, hanse_pb2.AgentMessage(datasets=datasets))
-            while self._reports:
-                uid = next(iter(self._reports))
-                status = _status(self._reports.pop(uid))
-                if (
-                    status.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
-                    and Capability.QUOTA not in of_hub
-                ):
-                    # For an unknown reason a hub pauses the training, and the client would leave its queue.
-                    status.reason = reasons.ClusterReason.UNSCHEDULABLE
-                await self._send(call, hanse_pb2.AgentMessage(assignment=status))
-                failpoints.reach("agent.report-sent")
-            while self._is_asked_to_serve and self._servings:
-                key = next(iter(self._servings))
-                serving = served_models.status_to_wire(key, self._servings.pop(key))
-                await self._send(call, hanse_pb2.AgentMessage(serving=serving))
-            while self._lines:
-                await self._send(call, hanse_pb2.AgentMessage(log=self._next_lines()))
-
-    async def _send_leaving(self, call: grpc.aio.StreamStreamCall) -> None:
-        await self._leaving.wait()
-        await self._send(call, hanse_pb2.AgentMessage(leaving=hanse_pb2.Leaving()))
-        await asyncio.Event().wait()  # the hub records the departure, then ends the session
-
-    async def _send_bundles(self, call: grpc.aio.StreamStreamCall) -> None:
-        reported = ""
-        while True:
-            reported = await self._follower.until_followed(reported)
-            await self._send(call, hanse_pb2.AgentMessage(bundle=hanse_pb2.TrustBundle(sha256=reported)))
-
-    async def _send_eviction(self, call: grpc.aio.StreamStreamCall) -> None:
-        await self._evicted.wait()
-        await self._send(call, hanse_pb2.AgentMessage(evicted=hanse_pb2.Evicted()))
-        await asyncio.Event().wait()
-
-    async def _send_heartbeats(self, call: grpc.aio.StreamStreamCall, interval_seconds: float) -> None:
-        sequence = 0
-        while True:
-            await asyncio.sleep(max(interval_seconds, 0.1))
-            sequence += 1
-            await self._send(call, hanse_pb2.AgentMessage(heartbeat=hanse_pb2.Heartbeat(sequence=sequence)))
-
-    async def _send(self, call: grpc.aio.StreamStreamCall, message: hanse_pb2.AgentMessage) -> None:
-        async with self._write_lock:  # gRPC ends the call if two tasks write at the same time
-            await calls.write(call, texts.fitted(message))
-
-    def _next_lines(self) -> hanse_pb2.LogLines:
-        uid, first = self._lines.popleft()
-        lines = [first]
-        while self._lines and self._lines[0][0] == uid and len(lines) < LINES_PER_MESSAGE:
-            lines.append(self._lines.popleft()[1])
-        return hanse_pb2.LogLines(uid=uid, lines=lines)
-
 
 async def _read(call: grpc.aio.StreamStreamCall) -> hanse_pb2.HubMessage:
     message = await call.read()
     if message is grpc.aio.EOF:
-        raise _SessionEnded("the hub closed the session")
+        raise _SessionEndedError("the hub closed the session")
     assert isinstance(message, hanse_pb2.HubMessage)
     return message
 
 
 def _check_welcome(welcome: hanse_pb2.AgentWelcome) -> None:
-    """Raise _SessionEnded for a value that no hub needs. Its name goes into messages and annotations."""
+    """Raise _SessionEndedError for a value that no hub needs. Its name goes into messages and annotations."""
     if len(welcome.hub) > MAXIMUM_HUB_NAME_CHARACTERS or not welcome.hub.isprintable():
-        raise _SessionEnded(f"the hub's name {welcome.hub[:100]!r} is too long, or not printable")
+        raise _SessionEndedError(f"the hub's name {welcome.hub[:100]!r} is too long, or not printable")
     if not math.isfinite(welcome.heartbeat_interval_seconds):
-        raise _SessionEnded("the hub's interval for heartbeats is no number")
+        raise _SessionEndedError("the hub's interval for heartbeats is no number")
 
 
 def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
@@ -446,13 +296,13 @@ def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
             goodbye.reason, goodbye.message or f"the hub closed the session: {goodbye.reason}"
         )
     if goodbye.reason in (denials.Reason.ALREADY_CONNECTED, denials.Reason.DUPLICATE_AGENT):
-        raise _Contested(goodbye)
+        raise _ContestedError(goodbye)
     if goodbye.return_after_seconds > 0:
-        raise _Deferred(goodbye.return_after_seconds)
-    raise _SessionEnded(goodbye.message or f"the hub closed the session: {goodbye.reason}")
+        raise _DeferredError(goodbye.return_after_seconds)
+    raise _SessionEndedError(goodbye.message or f"the hub closed the session: {goodbye.reason}")
 
 
-def _readable(message: hanse_pb2.Assignments, hub_address: str) -> tuple[assignments.Checked, ...]:
+def _parse_assignments(message: hanse_pb2.Assignments, hub_address: str) -> tuple[assignments.Checked, ...]:
     readable = []
     for assignment in message.assignments:
         try:
@@ -462,7 +312,7 @@ def _readable(message: hanse_pb2.Assignments, hub_address: str) -> tuple[assignm
     return tuple(readable)
 
 
-def _served(message: hanse_pb2.ServedModels) -> tuple[served_models.ServedModel, ...]:
+def _parse_served_models(message: hanse_pb2.ServedModels) -> tuple[served_models.ServedModel, ...]:
     models = []
     for model in message.models:
         try:
@@ -470,28 +320,3 @@ def _served(message: hanse_pb2.ServedModels) -> tuple[served_models.ServedModel,
         except served_models.InvalidServedModel as error:
             _log.warning("model not served", error=str(error))
     return tuple(models)
-
-
-def _offered(offer: offers.Offer, policies: Sequence[policy.EdgePolicy]) -> hanse_pb2.OfferedDataset:
-    return hanse_pb2.OfferedDataset(
-        name=offer.name,
-        examples=offer.examples,
-        labels=offer.labels,
-        rules=summaries.describe_rules(offer.name, policies, offer.protection),
-        requirements_json=[
-            json.dumps(entry.manifest(defaults=False))
-            for entry in summaries.list_requirements(offer.name, policies)
-        ],
-        schema_digest=offer.schema_digest or "",
-        keeps_results=offer.results is not None or offer.results_mount is not None,
-    )
-
-
-def _status(report: instructions.Report) -> hanse_pb2.AssignmentStatus:
-    return hanse_pb2.AssignmentStatus(
-        uid=report.uid,
-        state=f"ASSIGNMENT_STATE_{report.state.value}",
-        reason=report.reason,
-        message=report.message,
-        log_tail=[line[:LINE_CHARACTERS] for line in report.log_tail],
-    )

@@ -73,4 +73,7 @@ class Report:
     log_tail: tuple[str, ...] = ()
 
 
-Instruction = FetchBundle | RequestCertificate | StartClient | StopClient | Discard | Report
+Task = FetchBundle | RequestCertificate | StartClient | StopClient | Discard
+"""The instructions for `client_runner`."""
+
+Instruction = Task | Report

@@ -20,7 +20,7 @@ from typing import NamedTuple
 
 from coordinator.operator import config, server
 from coordinator.operator.enrollment import authority
-from edge_agent.agent import hub_link, membership
+from edge_agent.agent import hub_link, hub_sender, membership
 from federation.system import open_files, tasks
 from federation.telemetry import logs
 from federation.trust import credentials, identity
@@ -60,11 +60,11 @@ class _Agents:
         )
         await hub_link.Link(
             channel,
+            hub_sender.Sender(),
             agent_version="bench",
             rng=random.Random(name),
             on_assignments=on_assignments,
             on_connection=on_connection,
-            reports=tuple,
         ).run()
 
 

@@ -9,7 +9,7 @@ import random
 
 import pytest
 
-from edge_agent.agent import agent as agents
+from edge_agent.agent import client_runner
 from federation.apps import bundle
 from tests.cheating_hub import edges, game, oracle
 from tests.cheating_hub import hub as hubs
@@ -31,7 +31,7 @@ def pack(directory: pathlib.Path) -> bundle.Bundle:
 async def test_a_hub_that_cheats_gains_nothing(
     kind: type, tmp_path: pathlib.Path, rng: random.Random, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.01)
     hub = hubs.CheatingHub({name: pack(tmp_path / name) for name in oracle.APPS}, rng)
     async with agent_link.listening(hub, tmp_path / "hub") as address:
         edge = kind(tmp_path, hub, address)

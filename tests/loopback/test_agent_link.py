@@ -10,8 +10,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent import agent as agents
-from edge_agent.agent import app, credentials, hub_link
+from edge_agent.agent import app, client_runner, credentials, hub_link
 from edge_agent.agent.platforms import process_backend
 from edge_agent.client import config as client_config
 from edge_agent.gate import holds, local_certificates, routes
@@ -206,7 +205,7 @@ async def test_a_client_is_started_when_what_runs_it_answers_again(
     edge: RunningAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The hub receives no failure, because an unreachable API server is not the client's fault."""
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.01)
     edge.runtime.refuse(interface.RuntimeUnavailable("not started yet: no answer"), times=8)
     async with working(edge):
         edge.hub.want(edge.hub.assignment())
@@ -219,8 +218,8 @@ async def test_a_client_that_a_quota_refuses_is_started_when_there_is_room(
     edge: RunningAgent, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """No rejection by the edge counts as a restart, and the hub gets the reason for the delay."""
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(agents, "REPORT_AFTER_SECONDS", 0.0)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(client_runner, "REPORT_AFTER_SECONDS", 0.0)
     edge.runtime.refuse(
         interface.WorkloadNotStarted("client", "create Secret: forbidden: exceeded quota: secrets"), times=8
     )
@@ -272,8 +271,8 @@ async def test_a_start_that_nobody_answers_is_told_and_given_up_when_nobody_want
     """After a while the hub gets the reason for the delay. If the assignment is withdrawn, the start is given
     up.
     """
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(agents, "REPORT_AFTER_SECONDS", 0.1)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(client_runner, "REPORT_AFTER_SECONDS", 0.1)
 
     async def never(workload: interface.Workload) -> None:
         raise interface.RuntimeUnavailable(
@@ -295,8 +294,8 @@ async def test_a_client_whose_aggregator_has_no_address_for_now_is_started_later
     """An unreachable name server does not count as a restart. The hub gets the message, and later that the
     client runs.
     """
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.01)
-    monkeypatch.setattr(agents, "REPORT_AFTER_SECONDS", 0.1)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(client_runner, "REPORT_AFTER_SECONDS", 0.1)
     answers = asyncio.Event()
 
     class ResolvingBackend(process_backend.ProcessBackend):
@@ -323,7 +322,7 @@ async def test_the_end_of_a_client_before_is_not_that_of_the_one_which_starts(
     edge: RunningAgent, monkeypatch: pytest.MonkeyPatch, put_off: bool
 ) -> None:
     """What an earlier agent left behind makes room while the new one waits; it is started once."""
-    monkeypatch.setattr(agents, "RETRY_SECONDS", 0.1)
+    monkeypatch.setattr(client_runner, "RETRY_SECONDS", 0.1)
     start, tries = edge.runtime.start, 0
 
     async def make_room_first(workload: interface.Workload) -> None:

@@ -9,7 +9,7 @@ import pytest
 import structlog.testing
 
 from coordinator.operator.sessions import admission
-from edge_agent.agent import hub_link
+from edge_agent.agent import hub_link, hub_sender
 from federation.system import tasks
 from tests.fakes import waiting
 from tests.fakes.running_hub import Agent, LocalHub, running
@@ -27,7 +27,11 @@ async def test_an_agent_returns_when_it_is_told_to(hub: LocalHub) -> None:
     identity = await hub.join("zurich")
     channel = identity.reloading_channel(hub.endpoints.control_address, hub.endpoints.control_server_name)
     link = hub_link.Link(
-        channel, agent_version="0.1", rng=random.Random(1), on_assignments=lambda *_: None, reports=tuple
+        channel,
+        hub_sender.Sender(),
+        agent_version="0.1",
+        rng=random.Random(1),
+        on_assignments=lambda *_: None,
     )
 
     def delays() -> list[float]:

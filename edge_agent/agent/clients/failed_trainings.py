@@ -9,14 +9,17 @@ from __future__ import annotations
 import contextlib
 import datetime as dt
 import pathlib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 import pydantic
 
 from edge_agent.agent.clients import client_workloads
 from edge_agent.gate import routes
 from federation.system import durable
+from federation.telemetry import logs
 from federation.wire import assignments
+
+_log = logs.get_logger(__name__)
 
 _MARK_NAME = "failed.json"
 
@@ -24,6 +27,30 @@ _MARK_NAME = "failed.json"
 class _Mark(pydantic.BaseModel, frozen=True):
     since: pydantic.AwareDatetime
     assignment: str
+
+
+class Retention:
+    """Tells the agent when the saved state of a failed training must go."""
+
+    def __init__(self, state_directory: pathlib.Path, kept_state_days: float) -> None:
+        self._state_directory = state_directory
+        self._period = dt.timedelta(days=kept_state_days)
+        self._expired: set[str] = set()
+        """The uids of failed trainings whose state is removed already. They need no new mark."""
+
+    def collect_expired(
+        self, assigned: Sequence[assignments.Checked], now: dt.datetime
+    ) -> list[assignments.Checked]:
+        """Update the marks, and return the trainings whose time is over. It blocks briefly."""
+        self._expired &= {assignment.uid for assignment in assigned if assignment.failed}
+        try:
+            mark(self._state_directory, [entry for entry in assigned if entry.uid not in self._expired], now)
+            overdue = list_failed_before(self._state_directory, now - self._period)
+        except OSError as error:  # the next call tries again
+            _log.warning("failed trainings not marked", error=str(error))
+            return []
+        self._expired.update(assignment.uid for assignment in overdue)
+        return overdue
 
 
 def mark(state_directory: pathlib.Path, assigned: Iterable[assignments.Checked], now: dt.datetime) -> None:

@@ -82,6 +82,10 @@ class Admission:
                 (self._locate_state(assignment) / _RELEASED_MARK).unlink(missing_ok=True)
         return decided
 
+    def has_begun(self, assignment: assignments.Checked) -> bool:
+        """Whether a private dataset has been divided for this training."""
+        return pinning.read(self._locate_state(assignment)) is not None
+
     def _release(self, assignment: assignments.Checked) -> None:
         """End a reservation. A restarted agent would take the training's account for one without the mark."""
         mark = self._locate_state(assignment) / _RELEASED_MARK

@@ -1,0 +1,122 @@
+"""Decides about each assignment: by the owner's rules, by what the backend can run, and by the budget."""
+
+from __future__ import annotations
+
+import dataclasses
+import datetime as dt
+import functools
+from collections.abc import Callable
+
+from edge_agent.agent import lifecycle
+from edge_agent.agent.clients import setups
+from edge_agent.agent.datasets import offers
+from edge_agent.agent.owner import owner_files
+from edge_agent.agent.platforms import backends
+from edge_agent.agent.sample_and_aggregate import admission
+from edge_agent.policy import combining, decision
+from federation.api import reasons
+from federation.telemetry import logs
+from federation.wire import assignments
+
+_log = logs.get_logger(__name__)
+
+
+class Decider:
+    """Gathers the inputs of the pure policy, and adds what only this edge's state can tell."""
+
+    def __init__(
+        self,
+        cluster: str,
+        backend: backends.Backend,
+        machine: lifecycle.AssignmentStateMachine,
+        now: Callable[[], dt.datetime],
+    ) -> None:
+        self._cluster = cluster
+        self._backend = backend
+        self._lifecycle = machine
+        self._now = now
+        self.admission = admission.Admission(
+            backend.gate.state_directory, backend.witnessed_budgets, backend.gate_storage_problem
+        )
+        self.hub = ""
+        """The name of the hub that has sent the assignments. The agent keeps it current."""
+        self.declared = owner_files.Resources()
+        """The owner's datasets and policies. The agent keeps them current."""
+
+    def decide_all(self) -> list[tuple[assignments.Checked, decision.Decision]]:
+        """Return each current assignment with its decision, ordered by uid."""
+        assigned = self._lifecycle.assignments()
+        # If a budget suffices for only one of two trainings, the one that has begun gets it.
+        begun_first = sorted(assigned, key=self.admission.has_begun, reverse=True)
+        decisions = {assignment.uid: self.decide(assignment) for assignment in begun_first}
+        return [(assignment, decisions[assignment.uid]) for assignment in assigned]
+
+    def decide(self, assignment: assignments.Checked) -> decision.Decision:
+        """Return the decision. An assignment that causes an error is refused."""
+        try:
+            return self._decide(assignment)
+        except Exception as error:  # an invalid assignment must not end the agent
+            # This is logged at debug level, because each assignment is decided every second. The refusal is
+            # logged once.
+            _log.debug("assignment not understood", uid=assignment.uid, exc_info=True)
+            message = (
+                f"{self._cluster} cannot decide about this training ({type(error).__name__}); "
+                "correct its spec.privacy and spec.client.resources"
+            )
+            return decision.Refused(reasons.ClusterReason.POLICY_DENIED, "", message)
+
+    def _decide(self, assignment: assignments.Checked) -> decision.Decision:
+        # 1. The dataset must be available, and as private as at the start of a running client.
+        offer = self.find_offer(assignment.dataset)
+        if offer is None or offer.unavailable:
+            message = offer.unavailable if offer else None
+            message = message or (
+                f"{self._cluster} offers no data set {assignment.dataset} now; ask its owner to declare it"
+            )
+            if offer is not None and offer.pending:
+                return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
+            return decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
+        request = self.build_request(assignment, offer)
+        is_private = offer.protection is not None
+        if (
+            is_private != self._lifecycle.runs_copies(assignment.uid)
+            and assignment in self._lifecycle.using_data()
+        ):
+            message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
+            return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
+        # 2. The rules decide. The backend and the privacy budget can only restrict their decision.
+        now = self._now()
+        eventual = functools.partial(combining.decide_after_waiting, request, self.declared.policies, now)
+        decided = self._backend.restrict(assignment, self.declared.decide(request, now), eventual)
+        decided = self.admission.restrict(
+            assignment, request, decided, offer.protection, self._lifecycle.assignments()
+        )
+        if not isinstance(decided, decision.Allowed):
+            return decided
+        # 3. The setup describes what a client gets. The lifecycle replaces a client whose setup differs.
+        setup = self._backend.setup_of(decided, adapt_offer(offer, decided))
+        if self._backend.is_simulated:
+            # Its user owns the data. It has no revisions, because a resumed run has the same data elsewhere.
+            return dataclasses.replace(decided, setup=setup, allows_output=True)
+        revision = self._backend.gate.revisions.follow(assignment, offer)
+        setup = {**setup, **setups.of_revision(revision.number, revision.digest)}
+        return dataclasses.replace(decided, setup=setup, data_revision=revision.number)
+
+    def build_request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
+        return decision.read_request(
+            assignment,
+            hub=self.hub,
+            cluster=self._cluster,
+            own_image=self._backend.default_image,
+            declared_examples=offer.examples,
+            config_maps=self.declared.config_maps,
+        )
+
+    def find_offer(self, dataset: str) -> offers.Offer | None:
+        return next((offer for offer in self.declared.offers if offer.name == dataset), None)
+
+
+def adapt_offer(offer: offers.Offer, allowed: decision.Allowed) -> offers.Offer:
+    """Return the offer as the client of an allowed training gets it."""
+    demands_masks = bool(allowed.masks and allowed.masks.is_demanded)
+    return offers.adapt_to_training(offer, allowed.privacy, demands_masks=demands_masks)

@@ -1,0 +1,108 @@
+"""Shows the owner what runs, what waits for an approval, and what is left of each privacy budget."""
+
+from __future__ import annotations
+
+import datetime as dt
+
+from edge_agent.agent import client_supervisor, lifecycle
+from edge_agent.agent import decider as deciders
+from edge_agent.agent.datasets import offers
+from edge_agent.agent.platforms import backends
+from edge_agent.policy import decision, reviews, rules
+from federation.api import approvals
+from federation.telemetry import logs
+from federation.wire import assignments
+
+_log = logs.get_logger(__name__)
+
+
+class OwnerView:
+    """Collects these facts. The backend writes them into statuses, or into a machine's report."""
+
+    def __init__(
+        self,
+        backend: backends.Backend,
+        machine: lifecycle.AssignmentStateMachine,
+        decider: deciders.Decider,
+        supervisor: client_supervisor.Supervisor,
+    ) -> None:
+        self._backend = backend
+        self._lifecycle = machine
+        self._decider = decider
+        self._supervisor = supervisor
+        self._reloaded: dict[str, str] = {}
+        """By dataset: the owner's latest reload, once no client has the earlier data open."""
+
+    def confirm_reloads(self) -> None:
+        """Note the finished reloads. Call it only after the lifecycle has acted on the current offers."""
+        stopping = self._lifecycle.list_datasets_of_stopping_clients()
+        self._reloaded = {
+            offer.name: offer.reload
+            for offer in self._decider.declared.offers
+            if offer.reload and offer.name not in stopping
+        }
+
+    async def update(self, now: dt.datetime) -> None:
+        declared = self._decider.declared
+        in_use: dict[str, list[str]] = {}
+        for assignment in self._lifecycle.using_data():
+            in_use.setdefault(assignment.dataset, []).append(assignment.training)
+        waiting = self._list_approval_requests(now)
+        if (reviewed_apps := self._backend.reviewed_apps) is not None:
+            digests = (request.terms.app_digest for requests in waiting.values() for request in requests)
+            reviewed_apps.want(list(filter(None, digests)), rules.list_approved_apps(declared.policies))
+        self._backend.show_budgets(
+            {
+                offer.name: self._decider.admission.status(
+                    offer.protection, self._lifecycle.assignments(), self._supervisor.sentence(offer.name)
+                )
+                for offer in declared.offers
+                if offer.protection is not None
+            }
+        )
+        await self._backend.show_use(in_use, waiting, self._reloaded)
+
+    def _list_approval_requests(self, now: dt.datetime) -> dict[str, list[approvals.ApprovalRequest]]:
+        """Return what waits for the owner, by the name of the policy that asks."""
+        waiting: dict[str, list[approvals.ApprovalRequest]] = {}
+        for assignment, decided in self._decider.decide_all():
+            if assignment.failed or not isinstance(decided, decision.Waiting) or decided.terms is None:
+                continue
+            try:
+                request = self._build_approval_request(assignment, decided.rule, now)
+            except Exception:  # an invalid assignment must not end the agent
+                _log.debug("assignment not understood", uid=assignment.uid, exc_info=True)
+                continue
+            waiting.setdefault(decided.policy, []).append(request)
+        for _, decided in self._backend.servers.decisions() if self._backend.servers else ():
+            if isinstance(decided, decision.Waiting) and decided.terms is not None:
+                leaves = ("The model answers requests at this edge; the hub learns its state.",)
+                request = approvals.ApprovalRequest(
+                    terms=decided.terms, rule=decided.rule, leaves=leaves, mirror=self._backend.mirror
+                )
+                waiting.setdefault(decided.policy, []).append(request)
+        return waiting
+
+    def _build_approval_request(
+        self, assignment: assignments.Checked, rule: str, now: dt.datetime
+    ) -> approvals.ApprovalRequest:
+        offer = self._decider.find_offer(assignment.dataset)
+        assert offer is not None, "only a training on an offered dataset waits for an approval"
+        available = 0.0
+        if offer.protection is not None:
+            available = self._decider.admission.compute_available(
+                assignment, offer.protection, self._lifecycle.assignments()
+            )
+        installed = None if assignment.packages is None else self._backend.find_installed(assignment.packages)
+        return reviews.build_approval_request(
+            self._decider.build_request(assignment, offer),
+            rule,
+            self._decider.declared.policies,
+            now,
+            protection=offer.protection,
+            available=available,
+            dataset_bytes=offers.size_of(offer),
+            node_config=offer.node_config,
+            mirror=self._backend.mirror,
+            installed=installed,
+        )
