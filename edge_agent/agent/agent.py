@@ -134,7 +134,7 @@ class Agent:
     async def run(self) -> None:
         """Run until cancelled. The runtime stops the clients that are still running.
 
-        Raises: hub_link.PermanentlyDenied.
+        Raises: hub_link.PermanentlyDeniedError.
         """
         await self._update_offers()
         for existing in await self._backend.existing_clients():
@@ -199,7 +199,7 @@ class Agent:
             servers = self._backend.servers
             self._decision_log.record(decisions, () if servers is None else servers.decisions())
         allowed_routes = {
-            assignment.uid: self._backend.gate.route_of(self._decider.hub, assignment, decided, offer)
+            assignment.uid: self._backend.gate.build_route(self._decider.hub, assignment, decided, offer)
             for assignment, decided in decisions
             if isinstance(decided, decision.Allowed)
             and (offer := self._decider.find_offer(assignment.dataset)) is not None
@@ -224,7 +224,7 @@ class Agent:
 
     def _read_hold(self, route: routes.Route) -> events.Decided | events.GateHolds:
         """Return what the gate says about an allowed training. It may replace the policy's decision."""
-        hold = self._backend.gate.hold_of(route)
+        hold = self._backend.gate.read_hold(route)
         if hold is None or (hold.until is not None and self._settings.now() >= hold.until):
             return events.GateHolds(route.uid)
         if hold.stops_client:

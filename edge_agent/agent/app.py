@@ -81,7 +81,7 @@ async def run(config: configs.AgentConfig) -> int:
             )
 
             await on_kubernetes.run(config, configs.in_pod(config.kubernetes, os.environ), stop)
-    except (credentials.NotEnrolled, links.PermanentlyDenied) as error:
+    except (credentials.NotEnrolled, links.PermanentlyDeniedError) as error:
         _log.error("the hub does not want this agent", error=str(error))
         if config.kubernetes is not None:
             await asyncio.to_thread(_write_termination_message, str(error))

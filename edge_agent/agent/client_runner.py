@@ -199,7 +199,7 @@ class ClientRunner:
                     return
 
     async def _create_workload(self, instruction: instructions.StartClient) -> None:
-        name = client_workloads.name_of(instruction.uid, instruction.assignment.name)
+        name = client_workloads.make_name(instruction.uid, instruction.assignment.name)
         try:
             offer = self._decider.find_offer(instruction.assignment.dataset)
             if offer is None or (offer.protection is None) != (instruction.decision.privacy is None):
@@ -286,7 +286,7 @@ class ClientRunner:
     async def _discard(self, instruction: instructions.Discard) -> None:
         self._credentials.end(instruction.uid)
         self._clients.pop(instruction.uid, None)
-        name = client_workloads.name_of(instruction.uid, instruction.assignment.name)
+        name = client_workloads.make_name(instruction.uid, instruction.assignment.name)
         await asyncio.to_thread(self._backend.gate.discard, name)
         await self._backend.discard(instruction.assignment)
         failpoints.reach("agent.client-forgotten")

@@ -164,7 +164,7 @@ class AgentConfig(pydantic.BaseModel):
     keeps_earlier_clients: bool = False
     """Whether the state of an earlier agent's client processes stays until the hub assigns their training."""
     is_simulated: bool = False
-    """Without Kubernetes: whether the hub may read why a private data set cannot be divided into parts."""
+    """Without Kubernetes: whether the hub may read apps' output, and why a dataset cannot be divided."""
     kept_state_days: Annotated[float, pydantic.Field(ge=0, le=3650)] = DEFAULT_KEPT_STATE_DAYS
     """How long the clients' saved state stays after a training has failed, so that it can be continued. On a
     cluster, it stays equally long after the edge's certificate has expired."""

@@ -80,7 +80,7 @@ class Decider:
         is_private = offer.protection is not None
         if (
             is_private != self._lifecycle.runs_copies(assignment.uid)
-            and assignment in self._lifecycle.using_data()
+            and assignment in self._lifecycle.list_using_data()
         ):
             message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)

@@ -71,7 +71,7 @@ heartbeats were late) it opens a new session.
 """
 
 
-class PermanentlyDenied(Exception):
+class PermanentlyDeniedError(Exception):
     """The hub has removed this agent permanently. The text has the reason and the next step."""
 
     def __init__(self, reason: str, message: str) -> None:
@@ -160,7 +160,7 @@ class Link:
     async def run(self) -> None:
         """Keep a session open until cancelled, and reconnect with backoff.
 
-        Raises: PermanentlyDenied.
+        Raises: PermanentlyDeniedError.
         """
         failures = 0
         while True:
@@ -187,7 +187,7 @@ class Link:
             ) as error:
                 denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
                 if denial is not None and denial.reason in ENDS_THE_AGENT:
-                    raise PermanentlyDenied(denial.reason.value, denial.message) from error
+                    raise PermanentlyDeniedError(denial.reason.value, denial.message) from error
                 failures += 1
                 delay = credentials.backoff_seconds(failures, self._rng)
                 reason = denial.message if denial else await self._explain() or credentials.describe(error)
@@ -292,7 +292,7 @@ def _check_welcome(welcome: hanse_pb2.AgentWelcome) -> None:
 
 def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:
     if not goodbye.may_return:
-        raise PermanentlyDenied(
+        raise PermanentlyDeniedError(
             goodbye.reason, goodbye.message or f"the hub closed the session: {goodbye.reason}"
         )
     if goodbye.reason in (denials.Reason.ALREADY_CONNECTED, denials.Reason.DUPLICATE_AGENT):
@@ -307,7 +307,7 @@ def _parse_assignments(message: hanse_pb2.Assignments, hub_address: str) -> tupl
     for assignment in message.assignments:
         try:
             readable.append(assignments.from_wire(assignment, hub_address))
-        except assignments.InvalidAssignment as error:
+        except assignments.InvalidAssignmentError as error:
             _log.warning("assignment not usable", error=str(error))
     return tuple(readable)
 

@@ -14,16 +14,16 @@ The owner changes what the client was started with, such as its data set or its 
 A client crashes:
     Running -> Restarting -> after the backoff Preparing -> (StartClient) Running -> ... -> Failed
 A training is suspended and resumed:
-    Running -> Resting (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> Ready
+    Running -> on hold (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> Ready
     -> the aggregator has an address (StartClient) Running, with the saved state of the previous client
 The hub gives a uid to another training or data set:
     the assignment is withdrawn, and when it is Gone, a new one begins. Nothing passes from one to the other.
 A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
 
-Under a rule with `release`, a client is *concealed* once it has run: the app chooses its exit codes, last
-words and the moments of its ends. Reports then depend only on the hub, the policy, the gate and the queue.
-A wait for quota stays concealed if the client's own end has caused it.
+Exit codes, termination messages and exit times are covert channels. So under a rule with `release`, a client
+is *concealed* once it has run: its reports depend only on the hub, the policy, the gate and the queue. A wait
+for quota is concealed too if the client's own exit has caused it.
 """
 
 from __future__ import annotations
@@ -188,7 +188,8 @@ class _Phase(enum.Enum):
 class _Running:
     """Describes an assignment whose client has started.
 
-    started_with, started_under: what the client got. An adopted one has no decision at first.
+    started_with, started_under: the assignment and the decision at its start. For the client of an earlier
+    agent, the first decision of this agent counts.
     """
 
     state: ClassVar = State.RUNNING
@@ -219,7 +220,7 @@ _Stage = _Plain | _Preparing | _Running | _Restarting | _Ended
 
 @dataclasses.dataclass(slots=True)
 class _Supplies:
-    """What a client needs for its start. A request goes on when the state changes."""
+    """What a client needs for its start. A pending fetch or request survives a change of state."""
 
     fetched_digest: str | None = None
     fetching_digest: str | None = None
@@ -249,7 +250,7 @@ class _Entry:
     stage: _Stage = _Plain(State.DECIDING)
     is_assigned: bool = True
     successor: Assignment | None = None
-    """It has the same uid, and begins when this one is gone."""
+    """The next assignment with this uid. It begins once this one's client and files are gone."""
     decision: policy.Decision | None = None
     is_filtered: bool = False
     hold: events.GateHolds | None = None
@@ -298,7 +299,7 @@ class _Entry:
         )
 
     @property
-    def prepared(self) -> bool:
+    def is_prepared(self) -> bool:
         has_app = (
             not self.assignment.from_bundle or self.supplies.fetched_digest == self.assignment.app_digest
         )
@@ -308,7 +309,7 @@ class _Entry:
 class AssignmentStateMachine:
     """The agent's assignments and their states.
 
-    Law: repeating AssignmentsReceived or Decided returns no further instructions.
+    Invariant: repeating AssignmentsReceived or Decided returns no further instructions.
     """
 
     def __init__(self) -> None:
@@ -319,10 +320,10 @@ class AssignmentStateMachine:
         """Process events in order, and return the instructions in order."""
         self._instructions = []
         for event in happened:
-            self._take(now, event)
+            self._apply_event(now, event)
         for uid in sorted(self._entries):
             self._settle(now, entry := self._entries[uid])
-            if entry.is_concealed and (report := _concealing_report(entry)) is not None:
+            if entry.is_concealed and (report := _build_concealing_report(entry)) is not None:
                 self._send(entry, report)
             if entry.state is State.GONE:
                 del self._entries[uid]
@@ -363,11 +364,11 @@ class AssignmentStateMachine:
     def has_client(self, name: str) -> bool:
         """Whether a workload of this name belongs to an assignment, including one that is ending."""
         return any(
-            client_workloads.name_of(entry.assignment.uid, entry.assignment.name) == name
+            client_workloads.make_name(entry.assignment.uid, entry.assignment.name) == name
             for entry in self._entries.values()
         )
 
-    def using_data(self) -> tuple[Assignment, ...]:
+    def list_using_data(self) -> tuple[Assignment, ...]:
         """Return the assignments whose clients may have the data set open, ordered by uid."""
         return tuple(
             entry.in_force
@@ -390,19 +391,20 @@ class AssignmentStateMachine:
         due = [s.due_at for s in stages if isinstance(s, _Preparing | _Restarting) and s.due_at is not None]
         return min(due, default=None)
 
-    def _take(self, now: float, event: events.Event) -> None:
+    def _apply_event(self, now: float, event: events.Event) -> None:
         if isinstance(event, events.SessionOpened):
             self._forget_addresses()
             return
         if isinstance(event, events.FoundDuplicate):
-            # The clients would displace the other agent's. Their state stays: this may be the original.
+            # Stop the clients, which would take the sessions of the other agent's clients. Keep their state,
+            # because the other agent may be the copy.
             for held_entry in self._entries.values():
                 held_entry.assignment = dataclasses.replace(
                     held_entry.assignment, on_hold=True, aggregator_address=""
                 )
             return
         if isinstance(event, events.AssignmentsReceived):
-            self._take_assignments(event)
+            self._on_assignments(event)
             return
         if isinstance(event, events.ClientFound):
             self._take_over(now, event)
@@ -428,16 +430,16 @@ class AssignmentStateMachine:
         elif isinstance(event, events.BundleNotFetched):
             supplies.fetching_digest = None
             if event.digest == entry.assignment.app_digest:
-                self._not_prepared(now, entry, event)
+                self._on_preparation_failed(now, entry, event)
         elif isinstance(event, events.CertificateNotIssued):
             supplies.is_requesting = False
-            self._not_prepared(now, entry, event)
+            self._on_preparation_failed(now, entry, event)
         elif isinstance(event, events.ClientExited):
-            self._client_exited(now, entry, event)
+            self._on_client_exited(now, entry, event)
         elif isinstance(event, events.GateHolds):
-            self._gate_holds(entry, event)
+            self._on_gate_hold(entry, event)
         elif isinstance(entry.stage, _Running):
-            self._client_begins(now, entry, entry.stage, event)
+            self._on_client_progress(now, entry, entry.stage, event)
 
     def _forget_addresses(self) -> None:
         """Forget the aggregator addresses of ended clients, so that they start again if the hub still sends
@@ -465,7 +467,7 @@ class AssignmentStateMachine:
         adopted = _Entry(event.assignment, client, is_filtered=event.is_filtered, history=history)
         self._entries.setdefault(event.assignment.uid, adopted)
 
-    def _take_assignments(self, event: events.AssignmentsReceived) -> None:
+    def _on_assignments(self, event: events.AssignmentsReceived) -> None:
         assigned = {assignment.uid: assignment for assignment in event.assignments}
         for uid, entry in self._entries.items():
             entry.is_assigned, entry.successor = uid in assigned, None
@@ -503,13 +505,13 @@ class AssignmentStateMachine:
         if not entry.is_assigned:
             self._move(entry, Trigger.WITHDRAWN)
             return
-        # This is not reached while a client stops, so a laxer rule for its successor does not reveal it.
+        # A stopping client never gets here. So it stays concealed even if the owner has removed `release`.
         if isinstance(entry.decision, policy.Allowed):
             was_concealed, entry.is_filtered = entry.is_concealed, entry.decision.release is not None
             if was_concealed and not entry.is_filtered and state in (State.FAILED, State.ENDED):
-                self._move(entry, Trigger.CHANGED)  # the hub believes that it runs
+                self._move(entry, Trigger.CHANGED)  # start it again: the hub was told that it runs
                 return
-        trigger = _trigger_of(entry.decision)
+        trigger = _choose_trigger(entry.decision)
         if trigger is not None and trigger in TRANSITIONS[state]:
             self._move(entry, trigger)
             return
@@ -521,7 +523,7 @@ class AssignmentStateMachine:
                 self._prepare(now, entry, preparing)
             case _Plain(State.READY) if address and isinstance(entry.decision, policy.Allowed):
                 self._start(now, entry, entry.decision)
-            case _Running() as client if outdated := _outdated(client, entry):
+            case _Running() as client if outdated := _find_reason_to_replace(client, entry):
                 self._move(entry, outdated)
             case _Plain(State.FAILED) if entry.is_reconfigured:  # the owner may have removed the cause
                 entry.history.restarts, entry.history.setup = 0, {}
@@ -550,7 +552,7 @@ class AssignmentStateMachine:
             stage = _Plain(target)
         assert stage is not None
         if entry.in_force != entry.assignment and isinstance(entry.decision, policy.Allowed):
-            entry.decision = None  # it has allowed the earlier resources
+            entry.decision = None  # the policy must decide about the new resources
         uid, entry.stage = entry.assignment.uid, stage
         if target is State.STOPPING:
             self._instructions.append(instructions.StopClient(uid))
@@ -558,20 +560,20 @@ class AssignmentStateMachine:
         elif target is State.READY and not entry.assignment.aggregator_address:
             waits = "until the training resumes" if entry.assignment.on_hold else "for the aggregator"
             self._report(entry, instructions.Reported.PREPARING, "", f"prepared; waits {waits}")
-        elif target is State.PREPARING and not entry.prepared:
+        elif target is State.PREPARING and not entry.is_prepared:
             self._report(
                 entry, instructions.Reported.PREPARING, "", "fetching the app and the client's certificate"
             )
         elif target is State.GONE:
-            self._send(entry, _withdrawn_report(uid))
+            self._send(entry, _build_withdrawn_report(uid))
             self._instructions.append(instructions.Discard(uid, entry.assignment))
 
     def _report_decision(self, entry: _Entry) -> None:
-        if (report := _decision_report(entry)) is not None:
+        if (report := _build_decision_report(entry)) is not None:
             self._report(entry, report.state, report.reason, report.message)
 
     def _prepare(self, now: float, entry: _Entry, preparing: _Preparing) -> None:
-        if entry.prepared:
+        if entry.is_prepared:
             self._move(entry, Trigger.PREPARED)
             return
         if preparing.due_at is not None and now < preparing.due_at:
@@ -588,13 +590,13 @@ class AssignmentStateMachine:
             supplies.is_requesting = True
             self._instructions.append(instructions.RequestCertificate(assignment.uid, assignment))
 
-    def _not_prepared(
+    def _on_preparation_failed(
         self, now: float, entry: _Entry, event: events.BundleNotFetched | events.CertificateNotIssued
     ) -> None:
         if not isinstance(entry.stage, _Preparing):
             return
         if event.may_retry:
-            delay = _backoff(entry.stage.retries)
+            delay = _compute_backoff(entry.stage.retries)
             entry.stage = _Preparing(entry.stage.retries + 1, now + delay)
             self._report(
                 entry,
@@ -614,7 +616,7 @@ class AssignmentStateMachine:
         self._instructions.append(instructions.StartClient(entry.assignment.uid, entry.assignment, allowed))
         self._report(entry, instructions.Reported.PREPARING, "", "the client is being started")
 
-    def _client_begins(
+    def _on_client_progress(
         self,
         now: float,
         entry: _Entry,
@@ -639,7 +641,7 @@ class AssignmentStateMachine:
         entry.history.has_run, entry.history.ended_by_itself = True, False
         self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
 
-    def _gate_holds(self, entry: _Entry, event: events.GateHolds) -> None:
+    def _on_gate_hold(self, entry: _Entry, event: events.GateHolds) -> None:
         """Report the gate's hold in place of "running". Any other report says more, and stays."""
         entry.hold = event
         if not isinstance(entry.stage, _Running) or entry.reported is None:
@@ -651,7 +653,7 @@ class AssignmentStateMachine:
         elif shows_hold:
             self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
 
-    def _client_exited(self, now: float, entry: _Entry, event: events.ClientExited) -> None:
+    def _on_client_exited(self, now: float, entry: _Entry, event: events.ClientExited) -> None:
         client, history = entry.stage, entry.history
         history.has_run = history.has_run or event.has_run
         if entry.state is State.STOPPING:
@@ -682,11 +684,11 @@ class AssignmentStateMachine:
                 entry,
                 instructions.Reported.FAILED,
                 event.reason,
-                _failure_message(event.detail, entry.assignment, sends_output=sends_output),
+                _describe_failure(event.detail, entry.assignment, sends_output=sends_output),
                 log_tail,
             )
             return
-        delay = _backoff(history.disruptions if forgiven else history.restarts)
+        delay = _compute_backoff(history.disruptions if forgiven else history.restarts)
         if forgiven:
             history.disruptions += 1
             restart_note = "started again"
@@ -694,7 +696,7 @@ class AssignmentStateMachine:
             history.restarts += 1
             restart_note = f"restart {history.restarts} of {most}"
         self._move(entry, Trigger.CLIENT_FAILED, _Restarting(now + delay))
-        message = _followed_by(event.detail, f"{restart_note} in {delay:g} s")
+        message = _append_next_step(event.detail, f"{restart_note} in {delay:g} s")
         self._report(entry, instructions.Reported.PREPARING, event.reason, message, log_tail)
 
     def _report(
@@ -716,13 +718,13 @@ class AssignmentStateMachine:
             self._instructions.append(report)
 
 
-def _concealing_report(entry: _Entry) -> instructions.Report | None:
+def _build_concealing_report(entry: _Entry) -> instructions.Report | None:
     """Return the report about a concealed client, whatever its state; None until the policy has decided."""
     uid = entry.assignment.uid
     if not entry.is_assigned:
-        return _withdrawn_report(uid)
+        return _build_withdrawn_report(uid)
     if not isinstance(entry.decision, policy.Allowed):
-        return _decision_report(entry)
+        return _build_decision_report(entry)
     if entry.assignment.on_hold:
         return instructions.Report(
             uid, instructions.Reported.PREPARING, "", "prepared; waits until the training resumes"
@@ -739,7 +741,7 @@ def _concealing_report(entry: _Entry) -> instructions.Report | None:
     return instructions.Report(uid, instructions.Reported.RUNNING, "", "the gate answers for the client")
 
 
-def _decision_report(entry: _Entry) -> instructions.Report | None:
+def _build_decision_report(entry: _Entry) -> instructions.Report | None:
     decision = entry.decision
     if decision is None or isinstance(decision, policy.Allowed):
         return None
@@ -751,14 +753,14 @@ def _decision_report(entry: _Entry) -> instructions.Report | None:
     return instructions.Report(entry.assignment.uid, state, str(decision.reason), decision.message)
 
 
-def _withdrawn_report(uid: str) -> instructions.Report:
+def _build_withdrawn_report(uid: str) -> instructions.Report:
     reason = str(reasons.ClusterReason.TRAINING_ENDED)
     return instructions.Report(
         uid, instructions.Reported.STOPPED, reason, "the hub no longer requests this training"
     )
 
 
-def _trigger_of(decision: policy.Decision | None) -> Trigger | None:
+def _choose_trigger(decision: policy.Decision | None) -> Trigger | None:
     if decision is None:
         return None
     if isinstance(decision, policy.Allowed):
@@ -766,7 +768,7 @@ def _trigger_of(decision: policy.Decision | None) -> Trigger | None:
     return Trigger.REFUSED if isinstance(decision, policy.Refused) else Trigger.DEFERRED
 
 
-def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
+def _find_reason_to_replace(client: _Running, entry: _Entry) -> Trigger | None:
     """Return why another client must replace this one."""
     assignment = entry.assignment
     if isinstance(entry.decision, policy.Allowed):
@@ -784,13 +786,14 @@ def _outdated(client: _Running, entry: _Entry) -> Trigger | None:
         return Trigger.ON_HOLD
     if assignment.aggregator_address not in ("", client.started_with.aggregator_address):
         return Trigger.READDRESSED
-    # Other resources are how a user helps a client that finds no node or no quota. Under a release, the
-    # next start must not differ from this one: a refusal then would tell the hub when the app has ended.
+    # New resources usually wait for the next start. They apply at once to a client that has not started,
+    # because it may lack a node or quota. They also do under a `release`: if the policy refused them only at
+    # the next start, the hub would learn when the app has exited.
     is_replaced = client.phase is not _Phase.STARTED or entry.is_filtered
     return Trigger.CHANGED if is_replaced and entry.in_force != assignment else None
 
 
-def _failure_message(detail: str, assignment: Assignment, *, sends_output: bool) -> str:
+def _describe_failure(detail: str, assignment: Assignment, *, sends_output: bool) -> str:
     """Return the message about a client that is not restarted. A detail that ends with a full stop already
     names the next step.
     """
@@ -807,10 +810,10 @@ def _failure_message(detail: str, assignment: Assignment, *, sends_output: bool)
     )
 
 
-def _followed_by(detail: str, next_step: str) -> str:
+def _append_next_step(detail: str, next_step: str) -> str:
     """Add the next step to the detail, which may be a complete sentence."""
     return f"{detail} {next_step.capitalize()}" if detail.endswith(".") else f"{detail}; {next_step}"
 
 
-def _backoff(failures: int) -> float:
+def _compute_backoff(failures: int) -> float:
     return backoff.seconds(failures, FIRST_BACKOFF_SECONDS, LONGEST_BACKOFF_SECONDS)

@@ -136,7 +136,7 @@ async def take_part(
         # A simulation makes each token for one join, and its hub ends with it.
         returning = [] if config.is_simulated else [_return_token(channel, config.token_file, connected)]
         await tasks.together(renewal, agent.run(), *returning)
-    except links.PermanentlyDenied as denied:
+    except links.PermanentlyDeniedError as denied:
         is_new_start = not connected.is_set() and not (leaving is not None and leaving.is_set())
         if not (is_new_start and denied.reason in _NEEDS_A_TOKEN):
             raise

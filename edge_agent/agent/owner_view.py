@@ -45,7 +45,7 @@ class OwnerView:
     async def update(self, now: dt.datetime) -> None:
         declared = self._decider.declared
         in_use: dict[str, list[str]] = {}
-        for assignment in self._lifecycle.using_data():
+        for assignment in self._lifecycle.list_using_data():
             in_use.setdefault(assignment.dataset, []).append(assignment.training)
         waiting = self._list_approval_requests(now)
         if (reviewed_apps := self._backend.reviewed_apps) is not None:

@@ -56,8 +56,8 @@ def run(config: client_config.ClientConfig) -> int:
     """Run until the training ends. Return the exit code: 0 after the aggregator's goodbye, 1 for
     a failure.
     """
-    generators = new_randomness(config)
-    # A line has no noise, so a training that promises privacy sends none, whatever the hub asks for.
+    generators = create_randomness(config)
+    # The gate decides which lines leave. This protects a private training beside a gate of 0.7.0 too.
     output = None if config.promises_privacy else app_output.Lines()
     with generators.installed(), contextlib.ExitStack() as stack:
         if output is not None:
@@ -65,7 +65,7 @@ def run(config: client_config.ClientConfig) -> int:
         return _run(config, generators, output)
 
 
-def new_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
+def create_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
     # The secret is not saved. Equal noise on two different results would reveal their difference.
     return randomness.Randomness(
         secrets.token_bytes(randomness.SECRET_BYTES), is_promised=config.promises_privacy
@@ -82,14 +82,14 @@ def _run(
         )
         network.wait_until_restricted(closed, config.aggregator_address)
     except network.NotRestricted as error:
-        return _leave(config, reasons.ClusterReason.NETWORK_NOT_RESTRICTED, str(error))
+        return _write_termination_message(config, reasons.ClusterReason.NETWORK_NOT_RESTRICTED, str(error))
     prepare_process(config)
     logs.adopt("flwr")
     arrivals: queue.Queue[str | link.End] = queue.Queue()
-    saved, inbox, process = _saved_state(config), message_handler.Inbox(), shutdown.Shutdown()
+    saved, inbox, process = _create_saved_state(config), message_handler.Inbox(), shutdown.Shutdown()
     watchdog = hangs.Watchdog(config.state_directory, config.termination_log)
 
-    def over(end: link.End) -> None:
+    def on_end(end: link.End) -> None:
         arrivals.put(end)
         process.begins(end.exit_status, end.message)
 
@@ -98,8 +98,8 @@ def _run(
         config.aggregator_server_name,
         credentials.CredentialDirectory(config.credential_directory),
         on_message=lambda message: arrivals.put(inbox.put(message)),
-        on_end=over,
-        on_confirmed=saved.confirmed if saved is not None else lambda _: None,
+        on_end=on_end,
+        on_confirmed=saved.on_confirmed if saved is not None else lambda _: None,
         on_withdrawn=inbox.withdraw,
         on_overdue=watchdog.limit,
         rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
@@ -110,9 +110,9 @@ def _run(
         return _refuse(exchange, reasons.ClusterReason.GPU_NOT_USABLE, problem)
     try:
         client = Client(config, generators, exchange, saved, watchdog, process.interruptible)
-    except CannotWork as error:
-        if error.reason is not None and error.may_pass:
-            return _leave(config, error.reason, str(error))
+    except StartupError as error:
+        if error.reason is not None and error.is_transient:
+            return _write_termination_message(config, error.reason, str(error))
         return _refuse(exchange, error.reason, str(error)) if error.reason else 1
     if client.is_script:
         atexit.register(client.finish)  # the agent's SIGTERM often comes before the aggregator's goodbye
@@ -130,15 +130,17 @@ def _run(
     return item.exit_status
 
 
-class CannotWork(Exception):
+class StartupError(Exception):
     """The client ends before its first message. reason: for the aggregator; None if a restart may help.
 
-    may_pass: an earlier process got further, so only the agent learns the reason, and restarts the client.
+    is_transient: an earlier process has loaded the app. So only the agent learns the reason, and restarts it.
     """
 
-    def __init__(self, reason: reasons.ClusterReason | None, message: str, *, may_pass: bool = False) -> None:
+    def __init__(
+        self, reason: reasons.ClusterReason | None, message: str, *, is_transient: bool = False
+    ) -> None:
         super().__init__(message)
-        self.reason, self.may_pass = reason, may_pass
+        self.reason, self.is_transient = reason, is_transient
 
 
 class Client:
@@ -155,34 +157,36 @@ class Client:
     ) -> None:
         """Import the app, change to its directory, and open `saved`.
 
-        Raises: CannotWork.
+        Raises: StartupError.
         """
         try:
             client_app, run_config = _load(config)
         except (host.AppNotLoadable, app_errors.AppError) as error:
             log.error("client app not loadable", detail=str(error), exc_info=True)
-            frames = failures.app_frames("\n".join(_app_code(config).traceback(error.__cause__ or error)))
+            frames = failures.app_frames(
+                "\n".join(_locate_app_code(config).traceback(error.__cause__ or error))
+            )
             location = f" ({frames[-1].location})" if frames else ""
             was_loaded = saved is not None and saved.exists()
             reason = reasons.ClusterReason.APP_NOT_LOADABLE
-            raise CannotWork(reason, f"{error}{location}", may_pass=was_loaded) from error
+            raise StartupError(reason, f"{error}{location}", is_transient=was_loaded) from error
         self._script = client_app if isinstance(client_app, scripts.ClientScript) else None
         variables = None
         if self._script is not None and saved is not None:
             variables = script_state.ScriptState(
-                self._script.client, _app_code(config).has_module, config.data_revision
+                self._script.client, _locate_app_code(config).has_module, config.data_revision
             )
         try:
             kept_generators = _open_generators(config, saved, variables) if saved is not None else None
             state = saved.open() if saved is not None else None
-        except saved_state.StateLost as error:
+        except saved_state.StateLostError as error:
             log.error("state of the client app lost", detail=str(error))
-            raise CannotWork(reasons.ClusterReason.STATE_LOST, str(error)) from error
+            raise StartupError(reasons.ClusterReason.STATE_LOST, str(error)) from error
         except OSError as error:
             log.error("state of the client app not read", detail=str(error))
             cause = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
-            raise CannotWork(cause, str(error)) from error
-        run_id, node_id = _run_and_node(config)
+            raise StartupError(cause, str(error)) from error
+        run_id, node_id = _compute_run_and_node_ids(config)
         context = host.make_context(run_id, node_id, config.node_config, run_config, state)
         app: shutdown.App = older_clients.adapted(client_app)
         if variables is not None:
@@ -192,8 +196,8 @@ class Client:
             app = kept_models.only_evaluating(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
         app = watchdog.around(app if models is None else models.around(app))
-        self._worker = worker.Worker(around_app(app), context, _app_code(config))
-        self._results = _results(config)
+        self._worker = worker.Worker(around_app(app), context, _locate_app_code(config))
+        self._results = _create_results(config)
         self._handler = message_handler.MessageHandler(
             self._worker,
             saved,
@@ -234,21 +238,21 @@ def is_large(message: Message) -> bool:
 
 def prepare_process(config: client_config.ClientConfig) -> None:
     """Make this client the node for which Flower builds messages."""
-    host.prepare_process(*_run_and_node(config), home=config.state_directory / "flwr")
+    host.prepare_process(*_compute_run_and_node_ids(config), home=config.state_directory / "flwr")
 
 
-def _run_and_node(config: client_config.ClientConfig) -> tuple[int, int]:
+def _compute_run_and_node_ids(config: client_config.ClientConfig) -> tuple[int, int]:
     training = config.training_namespace, config.training_name
     return node_ids.run_id(*training), node_ids.node_id(*training, config.cluster)
 
 
-def _app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:
+def _locate_app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:
     if config.app_directory is None and config.app_bundle is None:
         return tracebacks.AppCode(reference=config.client_app or "")
     return tracebacks.AppCode(config.state_directory / "app")
 
 
-def _saved_state(config: client_config.ClientConfig) -> saved_state.SavedState | None:
+def _create_saved_state(config: client_config.ClientConfig) -> saved_state.SavedState | None:
     if config.state_key_file is None:
         return None
     return saved_state.SavedState(config.state_directory / "kept", config.state_key_file.read_bytes())
@@ -264,14 +268,16 @@ def _open_generators(
     generators = saved_generators.SavedGenerators(
         config.state_directory / "generators",
         config.state_key_file.read_bytes(),
-        app_generators.AppGenerators(_app_code(config).has_module, variables.lost if variables else None),
+        app_generators.AppGenerators(
+            _locate_app_code(config).has_module, variables.lost if variables else None
+        ),
         is_unconfirmed=saved.is_unconfirmed,
     )
     generators.open(is_restart=saved.exists())
     return generators
 
 
-def _results(config: client_config.ClientConfig) -> results.Results:
+def _create_results(config: client_config.ClientConfig) -> results.Results:
     is_installed = config.app_directory is None and config.app_bundle is None
     app_directory = None if is_installed else pathlib.Path.cwd()
     return results.Results(config.results_directory, app_directory, files_place=config.files_directory)
@@ -304,7 +310,7 @@ def _load(config: client_config.ClientConfig) -> tuple[ClientApp, dict[str, app_
     if described.data_at:
         data_links.create(directory, described.data_at, config.node_config)
     os.chdir(directory)
-    context = host.make_context(*_run_and_node(config), config.node_config, run_config)
+    context = host.make_context(*_compute_run_and_node_ids(config), config.node_config, run_config)
     reference = config.client_app or app_config.client_app(described)
     return host.load_client_app(reference, directory, context), run_config
 
@@ -315,7 +321,9 @@ def unpack(config: client_config.ClientConfig, directory: pathlib.Path) -> None:
     bundle.unpack(bundle.read_file(config.app_bundle, config.app_digest), directory)
 
 
-def _leave(config: client_config.ClientConfig, reason: reasons.ClusterReason, message: str) -> int:
+def _write_termination_message(
+    config: client_config.ClientConfig, reason: reasons.ClusterReason, message: str
+) -> int:
     log.error("client cannot work here", reason=reason, detail=message)
     if config.termination_log is not None:
         with contextlib.suppress(OSError):

@@ -86,7 +86,7 @@ class MessageHandler:
         self._encoding, self._generators = encoding, generators
         self._app, self._saved_state, self._send, self._send_log = app, saved, send, send_log
         self._adds_noise = adds_noise
-        for reply in saved.replies() if saved is not None else ():
+        for reply in saved.list_earlier_replies() if saved is not None else ():
             log.info("kept reply is offered", transfer_id=reply.header.message_id)
             send(reply)
 
@@ -103,7 +103,7 @@ class MessageHandler:
             if not self._saved_state.continues(message_id):
                 log.warning("the training restarted, and the app's state is reset", message_id=message_id)
                 self._app.restore(RecordDict())
-            elif (earlier_state := self._saved_state.state_before_failure(message_id)) is not None:
+            elif (earlier_state := self._saved_state.read_state_before_failure(message_id)) is not None:
                 self._app.restore(earlier_state)
         if (number := flower_messages.round_of(message)) is not None:
             logs.bind(round=number)
@@ -126,7 +126,7 @@ class MessageHandler:
             reply = flower_messages.to_wire(answer.reply, reply_id)
         except flower_messages.MessageNotRepresentable as error:
             log.error("reply cannot be sent", detail=str(error))
-            reply = flower_messages.to_wire(self._app.unsendable(message, error), reply_id)
+            reply = flower_messages.to_wire(self._app.replace_unsendable(message, error), reply_id)
         if request is not None and is_rounded:
             reply = rounding.rounded(reply, request)
         reply.header.data_revision = self._data_revision
@@ -137,7 +137,7 @@ class MessageHandler:
         if self._saved_state is None:
             self._send(reply)
         else:
-            self._saved_state.answered(
+            self._saved_state.save_answer(
                 message_id,
                 self._app.state,
                 reply,

@@ -81,7 +81,7 @@ _UNREADABLE = (FileNotFoundError, ValueError, encrypted_files.NotReadable, codec
 """The file is not what this module wrote. Other errors of a disk may be over at the next start."""
 
 
-class StateLost(Exception):
+class StateLostError(Exception):
     """The app's last state could not be saved, or is damaged. The text says what to do."""
 
 
@@ -115,7 +115,7 @@ class _SavedReply:
     unwritten: codec.OutgoingMessage | None = None
 
     @property
-    def written(self) -> bool:
+    def is_written(self) -> bool:
         """Whether its file exists or is being written."""
         return self.unwritten is None
 
@@ -123,10 +123,10 @@ class _SavedReply:
 class SavedState:
     """One training's state and replies, in a directory that survives the process.
 
-    Call `open` first. Call `answered` on one thread; `confirmed` is thread-safe.
+    Call `open` first. Call `save_answer` on one thread; `on_confirmed` is thread-safe.
 
-    Law: after a crash, `open` finds everything up to some answer. Of later answers, either nothing was sent,
-    or they did not change the state.
+    Invariant: after a crash, `open` finds everything up to some answer. Of later answers, either nothing was
+    sent, or they did not change the state.
     """
 
     def __init__(
@@ -151,7 +151,9 @@ class SavedState:
         self._removing = threading.Lock()  # acquire it before `_lock`
         # The numbers of the last answer, the last commit, the last synced commit, and the state.
         self._last = self._number = self._durable = self._state = 0
-        self._described: bytes | None = _described(flower_messages.content_to_wire(RecordDict()))
+        self._state_fingerprint: bytes | None = _compute_fingerprint(
+            flower_messages.content_to_wire(RecordDict())
+        )
         self._answered = self._changed_by = ""
         self._before_failure: tuple[str, int] | None = None
         self._unconfirmed: dict[str, _SavedReply] = {}
@@ -168,7 +170,7 @@ class SavedState:
     def open(self) -> RecordDict:
         """Read the files of an earlier process. Return the app's state, which is empty if there is none.
 
-        Raises: StateLost; OSError if the disk cannot be read or written now.
+        Raises: StateLostError; OSError if the disk cannot be read or written now.
         """
         durable.make_directory(self._directory, mode=0o700)
         names = self._files.names()
@@ -176,7 +178,7 @@ class SavedState:
         state = self._read_newest(names, unreadable)
         if unreadable:
             log.warning("kept work not readable", path=str(self._directory), detail="; ".join(unreadable))
-        begins = state is None
+        is_new = state is None
         if state is None:
             state = RecordDict()
             self._number = max(map(number_of, names), default=0) + 1
@@ -184,18 +186,18 @@ class SavedState:
         # The files may never have been synced, so sync them now. Other files are removed.
         self._last = self._durable = self._number
         try:
-            self._files.sync(self._valid_files())
+            self._files.sync(self._list_valid_files())
         except OSError as error:
-            if not begins:
+            if not is_new:
                 raise
             # Nothing has been saved yet that a power failure could destroy.
             log.warning("disk not reliable", path=str(self._directory), detail=str(error))
-        self._files.remove(*(set(names) - self._valid_files()))
+        self._files.remove(*(set(names) - self._list_valid_files()))
         if self._has_thread:
             self._thread.start()
         return state
 
-    def replies(self) -> list[codec.OutgoingMessage]:
+    def list_earlier_replies(self) -> list[codec.OutgoingMessage]:
         """Return the unconfirmed replies of an earlier process, in their original order."""
         return [saved.read for saved in self._unconfirmed.values() if saved.read is not None]
 
@@ -203,27 +205,27 @@ class SavedState:
         """Read the newest valid commit with its state and replies. Add the names of unreadable files to
         `unreadable`.
 
-        Raises: StateLost, also if an unreadable file is needed.
+        Raises: StateLostError, also if an unreadable file is needed.
         """
-        number, commit = self._newest_commit(names, unreadable)
+        number, commit = self._find_newest_commit(names, unreadable)
         if not number and _LOST in names:
-            raise StateLost(
+            raise StateLostError(
                 f"the state of the client's app could not be kept in {self._directory}, and the client "
                 "has ended since; make room there, then delete the training and apply it again"
             )
         # A state that is newer than the newest commit was incomplete when the client ended.
-        commits, states = _numbers(names, _COMMIT), _numbers(names, _STATE)
+        commits, states = _list_numbers(names, _COMMIT), _list_numbers(names, _STATE)
         if any(number < state <= max(commits, default=state) for state in states):
-            raise self._damaged("; ".join(unreadable) or "there is a state, and no commit")
+            raise self._describe_damage("; ".join(unreadable) or "there is a state, and no commit")
         if not number:
             return None
         try:
             state = self._read_state(commit.state)
         except _UNREADABLE as error:
-            raise self._damaged(str(error)) from error
+            raise self._describe_damage(str(error)) from error
         self._number, self._answered, self._state = number, commit.answered, commit.state
         self._changed_by, self._before_failure = commit.changed_by, commit.before_failure
-        self._described = _described(flower_messages.content_to_wire(state))
+        self._state_fingerprint = _compute_fingerprint(flower_messages.content_to_wire(state))
         if commit.before_failure and name_of(_STATE, commit.before_failure[1]) not in [
             *names,
             name_of(_STATE, 0),
@@ -232,9 +234,9 @@ class SavedState:
         self._read_replies(commit, names, unreadable)
         return state
 
-    def _newest_commit(self, names: list[str], unreadable: list[str]) -> tuple[int, _Commit]:
+    def _find_newest_commit(self, names: list[str], unreadable: list[str]) -> tuple[int, _Commit]:
         """Return the newest valid commit and its number; 0 if there is none."""
-        for number in sorted(_numbers(names, _COMMIT), reverse=True):
+        for number in sorted(_list_numbers(names, _COMMIT), reverse=True):
             try:
                 return number, _Commit.model_validate_json(self._files.read(name_of(_COMMIT, number)))
             except _UNREADABLE as error:
@@ -251,14 +253,14 @@ class SavedState:
             except _UNREADABLE as error:
                 # the state includes its message, so the message cannot be processed again
                 if number <= commit.state:
-                    raise self._damaged(str(error)) from error
+                    raise self._describe_damage(str(error)) from error
                 unreadable.append(str(error))
                 continue
             self._unconfirmed[message_id] = saved
             self._answered_earlier.add(message_id)
 
-    def _damaged(self, detail: str) -> StateLost:
-        return StateLost(
+    def _describe_damage(self, detail: str) -> StateLostError:
+        return StateLostError(
             f"the saved state of the client's app in {self._directory} is damaged ({detail}); check that "
             "disk, then delete the training and apply it again"
         )
@@ -280,7 +282,7 @@ class SavedState:
         """Whether a message belongs to the same history as the state. The first message always does."""
         return not self._answered or outbox.history_of(self._answered) == outbox.history_of(message_id)
 
-    def state_before_failure(self, message_id: str) -> RecordDict | None:
+    def read_state_before_failure(self, message_id: str) -> RecordDict | None:
         """Return the state for another attempt at a message whose failed answer has changed it."""
         if not self._is_another_attempt(message_id):
             return None
@@ -289,7 +291,10 @@ class SavedState:
             return self._read_state(self._before_failure[1])
         except (*_UNREADABLE, OSError) as error:
             log.warning("kept work not readable", path=str(self._directory), detail=str(error))
-            self._changed_by, self._before_failure = self._before_failure[0], None  # so the hub learns of it
+            self._changed_by, self._before_failure = (
+                self._before_failure[0],
+                None,
+            )  # the next state mark shows it
             return None
 
     def _is_another_attempt(self, message_id: str) -> bool:
@@ -307,7 +312,7 @@ class SavedState:
         """Whether the reply to this message still waits for the aggregator's confirmation."""
         return message_id in self._unconfirmed
 
-    def answered(
+    def save_answer(
         self,
         message_id: str,
         state: RecordDict,
@@ -327,19 +332,22 @@ class SavedState:
         Raises: OSError if the old state cannot even be marked as lost.
         """
         changed, sent = True, False
-        begins = not self.continues(message_id)
+        is_new = not self.continues(message_id)
         self._answered = message_id
         self._last = number = self._last + 1
         with self._lock:  # the reply may be confirmed before it is written
             self._unconfirmed[message_id] = saved = _SavedReply(number, unwritten=reply)
         try:
             encoded = flower_messages.content_to_wire(state)
-            described = _described(encoded)
+            fingerprint = _compute_fingerprint(encoded)
             # After a restart of the training the state is written even if it is equal to that of the old
             # history, so that a restarted client does not take it for the old one.
-            changed, state_number = described != self._described or (begins and len(state) > 0), self._state
+            changed, state_number = (
+                fingerprint != self._state_fingerprint or (is_new and len(state) > 0),
+                self._state,
+            )
             changed |= self._is_another_attempt(message_id)  # it did not start from the saved state
-            self._note_answer(message_id, reply, begins=begins, is_changed=changed)
+            self._note_answer(message_id, reply, is_new=is_new, is_changed=changed)
             changed |= has_noise
             if changed:
                 state_number = number
@@ -356,7 +364,9 @@ class SavedState:
                 self._write_earlier(number)
             with self._lock:
                 replies = [
-                    (saved.number, saved_id) for saved_id, saved in self._unconfirmed.items() if saved.written
+                    (saved.number, saved_id)
+                    for saved_id, saved in self._unconfirmed.items()
+                    if saved.is_written
                 ]
             commit = _Commit(
                 answered=message_id,
@@ -374,9 +384,9 @@ class SavedState:
             if not sent:
                 send()
             return
-        if self._described is None:
+        if self._state_fingerprint is None:
             self._files.remove(_LOST)
-        self._described = described
+        self._state_fingerprint = fingerprint
         with self._lock:
             self._number, self._state = number, state_number
             if changed:
@@ -388,20 +398,20 @@ class SavedState:
         self._has_work.set()
 
     def _note_answer(
-        self, message_id: str, reply: codec.OutgoingMessage, *, begins: bool, is_changed: bool
+        self, message_id: str, reply: codec.OutgoingMessage, *, is_new: bool, is_changed: bool
     ) -> None:
         """Record what an answer did to the state, and mark the reply with it."""
-        before = self._changed_by = "" if begins else self._changed_by
+        before = self._changed_by = "" if is_new else self._changed_by
         has_failed = reply.header.HasField("error")
         if is_changed and not has_failed:
             self._changed_by = message_id
         if not (has_failed and self._is_another_attempt(message_id)):
-            can_go_back = has_failed and is_changed and self._described is not None
+            can_go_back = has_failed and is_changed and self._state_fingerprint is not None
             with self._lock:
-                self._before_failure = (message_id, 0 if begins else self._state) if can_go_back else None
+                self._before_failure = (message_id, 0 if is_new else self._state) if can_go_back else None
         reply.header.state_marks.add(part=state_marks.STATE, before=before, after=self._changed_by)
 
-    def confirmed(self, transfer_id: str) -> None:
+    def on_confirmed(self, transfer_id: str) -> None:
         """Record that the aggregator has a reply, by its transfer id. Its file is removed soon."""
         with self._lock:
             saved = self._unconfirmed.pop(outbox.answered_by(transfer_id) or "", None)
@@ -435,7 +445,7 @@ class SavedState:
             earlier = [saved for saved in self._unconfirmed.values() if saved.number < number]
             durable = self._durable
         for saved in earlier:
-            if not saved.written:
+            if not saved.is_written:
                 self._write_reply(saved, durable=True)
             elif saved.number > durable:
                 with contextlib.suppress(FileNotFoundError):  # it was confirmed a moment ago
@@ -455,14 +465,14 @@ class SavedState:
         self._files.remove(
             *(name_of(kind, number) for kind in (_COMMIT, numbered_files.FRESH, _REPLY, _STATE))
         )
-        if not changed or self._described is None:
+        if not changed or self._state_fingerprint is None:
             return
         log.error("state of the client app not kept", path=str(self._directory), detail=str(error))
         self._prune()  # otherwise an older commit that was not removed yet would become valid again
         # Rename the newest commit: on a full disk a rename usually works, but creating a file may not.
         self._files.replace(_LOST, by=name_of(_COMMIT, self._number))
         with self._lock:
-            self._durable, self._described = 0, None
+            self._durable, self._state_fingerprint = 0, None
         # Remove all commits: the background thread may have synced the newest one without removing the one
         # before.
         self._files.remove(*(name for name in self._files.names() if name.startswith(f"{_COMMIT}-")))
@@ -486,8 +496,8 @@ class SavedState:
     def _make_durable(self, up_to: int) -> None:
         """Sync the newest commit if a reply up to this number is still unconfirmed."""
         with self._lock:
-            number, durable, needed_files = self._number, self._durable, self._valid_files()
-            reply_numbers = [saved.number for saved in self._unconfirmed.values() if saved.written]
+            number, durable, needed_files = self._number, self._durable, self._list_valid_files()
+            reply_numbers = [saved.number for saved in self._unconfirmed.values() if saved.is_written]
             waiting = [number for number in reply_numbers if number > durable]
         if not waiting or not durable:
             return
@@ -506,11 +516,11 @@ class SavedState:
                     return
         self._has_work.set()
 
-    def _valid_files(self) -> frozenset[str]:
+    def _list_valid_files(self) -> frozenset[str]:
         names = {name_of(_COMMIT, self._number), name_of(_COMMIT, self._durable)}
         states = {self._state, self._before_failure[1] if self._before_failure else 0} - {0}
         names |= {name_of(_STATE, number) for number in states}
-        replies = {name_of(_REPLY, saved.number) for saved in self._unconfirmed.values() if saved.written}
+        replies = {name_of(_REPLY, saved.number) for saved in self._unconfirmed.values() if saved.is_written}
         return frozenset(names | replies)
 
     def _prune(self) -> None:
@@ -518,18 +528,18 @@ class SavedState:
         names = self._files.names()  # list the names first: an earlier reply may be written from now on
         with self._removing:
             with self._lock:
-                number, needed_files = max(self._number, self._last - 1), self._valid_files()
+                number, needed_files = max(self._number, self._last - 1), self._list_valid_files()
             needless = [name for name in names if name not in needed_files and 0 < number_of(name) <= number]
             self._files.remove(*needless)
         if needless:
             failpoints.reach("client.kept-removed")
 
 
-def _numbers(names: list[str], kind: str) -> list[int]:
+def _list_numbers(names: list[str], kind: str) -> list[int]:
     return [number_of(name) for name in names if name.startswith(f"{kind}-")]
 
 
-def _described(encoded: codec.OutgoingMessage) -> bytes:
+def _compute_fingerprint(encoded: codec.OutgoingMessage) -> bytes:
     """Return a value that is equal for equal states: the fields and the digests of the arrays."""
-    described: bytes = encoded.header.SerializeToString(deterministic=True)
-    return described
+    fingerprint: bytes = encoded.header.SerializeToString(deterministic=True)
+    return fingerprint

@@ -63,18 +63,15 @@ class Worker:
             json.loads(str(state.pop(CHANGES)["json"])) if CHANGES in state else {}
         )
 
-    def _context(self) -> Context:
+    def _build_context(self) -> Context:
         """Return the context for the next message. It is a new object, so that a restart makes no
         difference.
         """
-        configs = {
-            name: {
-                **{key: value for key, value in initial.items() if key not in changes["removed"]},
-                **changes["set"],
-            }
-            for name, initial in self._initial_configs.items()
-            for changes in [self._changes.get(name, {"removed": [], "set": {}})]
-        }
+        configs = {}
+        for name, initial in self._initial_configs.items():
+            changes = self._changes.get(name, _NO_CHANGES)
+            remaining = {key: value for key, value in initial.items() if key not in changes["removed"]}
+            configs[name] = {**remaining, **changes["set"]}
         return host.make_context(
             self._run_id, self._node_id, configs["node_config"], configs["run_config"], self._state
         )
@@ -82,10 +79,13 @@ class Worker:
     def _save_changes(self, context: Context) -> None:
         self._state = context.state
         changes_by_config = {
-            name: _changes(name, self._initial_configs[name], getattr(context, name)) for name in _CONFIGS
+            name: _find_changes(name, self._initial_configs[name], getattr(context, name))
+            for name in _CONFIGS
         }
-        self._changes = {name: changes for name, changes in changes_by_config.items() if changes != _NONE}
-        for name in vars(context).keys() - vars(self._context()).keys():
+        self._changes = {
+            name: changes for name, changes in changes_by_config.items() if changes != _NO_CHANGES
+        }
+        for name in vars(context).keys() - vars(self._build_context()).keys():
             log.warning("attribute of the context is not kept for the next message", name=name)
 
     def answer(self, message: Message) -> Answer:
@@ -97,7 +97,7 @@ class Worker:
         State: `context.state` and changes of the two configs are kept, also after an exception. Other
         attributes of the context are not, as in Flower.
         """
-        context = self._context()
+        context = self._build_context()
         try:
             with owner_settings.publish(self._initial_configs["node_config"]):
                 return self._answer(message, context)
@@ -108,46 +108,46 @@ class Worker:
         try:
             reply: object = self._app(message, context)
         except SystemExit as exit_call:
-            return self._failed(
+            return self._report_failure(
                 message, exit_call, host.ERROR_APP_CRASHED, f"the ClientApp called exit({exit_call.code})"
             )
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a user's app may raise anything
             # The reason has Flower's format, because apps and strategies read it.
-            return self._failed(message, error, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
+            return self._report_failure(message, error, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
         if not isinstance(reply, Message):
             message_type = message.metadata.message_type
             reason = (
                 f"the ClientApp returned {type(reply).__name__} to a {message_type} message, not a Message"
             )
-            return Answer(_error(message, host.ERROR_APP_RAISED, reason))
+            return Answer(_build_error_reply(message, host.ERROR_APP_RAISED, reason))
         answered = reply.metadata.reply_to_message_id
         if answered != message.metadata.message_id:
             reason = f"the ClientApp answered message {answered!r} instead of {message.metadata.message_id!r}"
-            return Answer(_error(message, host.ERROR_APP_RAISED, reason))
+            return Answer(_build_error_reply(message, host.ERROR_APP_RAISED, reason))
         return Answer(reply)
 
     @staticmethod
-    def unsendable(message: Message, error: Exception) -> Message:
+    def replace_unsendable(message: Message, error: Exception) -> Message:
         """Return an error reply in place of a reply that cannot be sent."""
-        return _error(message, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
+        return _build_error_reply(message, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
 
-    def _failed(self, message: Message, error: BaseException, code: int, reason: str) -> Answer:
+    def _report_failure(self, message: Message, error: BaseException, code: int, reason: str) -> Answer:
         log.error(
             "client app failed", message_type=message.metadata.message_type, reason=reason, exc_info=True
         )
-        return Answer(_error(message, code, reason), self._app_code.traceback(error))
+        return Answer(_build_error_reply(message, code, reason), self._app_code.traceback(error))
 
 
-_NONE: Final[dict[str, Any]] = {"removed": [], "set": {}}
+_NO_CHANGES: Final[dict[str, Any]] = {"removed": [], "set": {}}
 
 
-def _changes(config: str, initial: Mapping[str, Any], now: object) -> dict[str, Any]:
+def _find_changes(config: str, initial: Mapping[str, Any], now: object) -> dict[str, Any]:
     """Return the changed values of a config. Values that a config cannot have are logged and dropped."""
     if not isinstance(now, Mapping):
         log.warning("value is not kept for the next message", config=config, type=type(now).__name__)
-        return _NONE
+        return _NO_CHANGES
     changed = {key: value for key, value in now.items() if key not in initial or initial[key] is not value}
     for key in [key for key, value in changed.items() if not isinstance(value, bool | int | float | str)]:
         kind = type(changed.pop(key)).__name__
@@ -160,5 +160,5 @@ def _changes(config: str, initial: Mapping[str, Any], now: object) -> dict[str, 
     }
 
 
-def _error(message: Message, code: int, reason: str) -> Message:
+def _build_error_reply(message: Message, code: int, reason: str) -> Message:
     return Message(Error(code=code, reason=reason), reply_to=message)

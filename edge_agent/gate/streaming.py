@@ -40,7 +40,7 @@ class Streaming:
         self._granted_lines = FREE_LINES
         self._synced_lines = 0
         #: A reply is counted whole when it begins, so that no day's bytes are wasted on half of one.
-        #: What its differences save is given back at its end.
+        #: If delta encoding makes it shorter, the rest is refunded at its end.
         self._prepaid_bytes, self._prepaid_day = 0, outlet.now().date()
 
     async def run(self) -> None:

@@ -35,7 +35,7 @@ _SAME_HOST = Harmless("The gate connects only to the host with which the edge jo
 _WITHIN_LIMITS = Harmless("The rule's limits bound it. Of a trainer's limits, only the devices count.")
 
 
-class InvalidAssignment(Exception):
+class InvalidAssignmentError(Exception):
     """The hub sent an assignment that this agent cannot use."""
 
 
@@ -260,12 +260,12 @@ def to_text(hub: str, assignment: Assignment) -> str:
 def from_text(text: str) -> tuple[str, Checked]:
     """Return the hub's name and the assignment from the text that `to_text` returned.
 
-    Raises: InvalidAssignment.
+    Raises: InvalidAssignmentError.
     """
     try:
         note = _NOTE.validate_json(text)
     except pydantic.ValidationError as error:
-        raise InvalidAssignment(f"the note of an assignment cannot be read: {error}") from error
+        raise InvalidAssignmentError(f"the note of an assignment cannot be read: {error}") from error
     return note.hub, check(note.assignment)
 
 
@@ -299,7 +299,7 @@ def to_wire(assignment: Assignment, *, same_address: bool = False) -> hanse_pb2.
 def from_wire(message: hanse_pb2.Assignment, hub_address: str = "") -> Checked:
     """Read one assignment. `hub_address` is the aggregator's address if the hub has one address for all.
 
-    Raises: InvalidAssignment, which names the training and the field.
+    Raises: InvalidAssignmentError, which names the training and the field.
     """
     # What the hub has left out gets its default.
     sent = {field.name: _unwrap(value) for field, value in message.ListFields()}
@@ -331,9 +331,11 @@ def _unwrap(value: Any) -> Any:
 
 
 def check(assignment: Assignment) -> Checked:
-    """Return the assignment as `Checked`, or raise InvalidAssignment with the training and the field."""
+    """Return the assignment as `Checked`, or raise InvalidAssignmentError with the training and the field."""
     if problem := next(_find_problems(assignment), None):
-        raise InvalidAssignment(f"training {assignment.namespace[:63]}/{assignment.name[:63]}: {problem}")
+        raise InvalidAssignmentError(
+            f"training {assignment.namespace[:63]}/{assignment.name[:63]}: {problem}"
+        )
     return Checked(assignment)
 
 

@@ -41,6 +41,6 @@ def make(
     **brought: object,
 ) -> interface.Workload:
     allowed = allowed or decision.Allowed("rule", {"memory": "2Gi"})
-    return client_workloads.pod(
+    return client_workloads.build_pod(
         "hub.example", assignment, allowed, offer, dataclasses.replace(BROUGHT, **brought), settings
     )

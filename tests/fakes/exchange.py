@@ -192,7 +192,7 @@ class Client:
     def _confirmed(self, transfer_id: str) -> None:
         self.confirmed.append(transfer_id)
         if self._keep is not None:
-            self._keep.confirmed(transfer_id)
+            self._keep.on_confirmed(transfer_id)
 
     def _end(self, end: link.End) -> None:
         self.ended.set_result(end)

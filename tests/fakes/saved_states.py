@@ -55,7 +55,9 @@ class Opened:
     ) -> None:
         self.keep = saved_state.SavedState(directory, key, sync=sync)
         self.state = self.keep.open()
-        self.replies = {saved.header.reply_to_message_id: stream(saved) for saved in self.keep.replies()}
+        self.replies = {
+            saved.header.reply_to_message_id: stream(saved) for saved in self.keep.list_earlier_replies()
+        }
 
     def close(self) -> None:
         self.keep.close()

@@ -363,7 +363,7 @@ async def test_an_expelled_cluster_ends_its_clients(cluster: Cluster, agent: Age
     async with agent.working() as task:
         await client_runs(cluster, agent)
         agent.hub.to_say.put_nowait(denials.denial(denials.Reason.EXPELLED, cluster="budapest"))
-        with pytest.raises(hub_link.PermanentlyDenied):
+        with pytest.raises(hub_link.PermanentlyDeniedError):
             await task
         await cluster.emptied()
 
@@ -609,7 +609,7 @@ async def test_an_agent_whose_cluster_is_a_member_still_ends_no_client(
     async with agent.working() as task:
         pod = await client_runs(cluster, agent)
         agent.hub.to_say.put_nowait(denial)
-        with pytest.raises(hub_link.PermanentlyDenied, match=want):
+        with pytest.raises(hub_link.PermanentlyDeniedError, match=want):
             await task
     identity = await cluster.api.get("Secret", identity_secret.SECRET_NAME, cluster.namespace)
     await cluster.api.delete("Secret", identity_secret.SECRET_NAME, cluster.namespace)

@@ -417,7 +417,7 @@ async def test_an_expelled_agent_ends(edge: RunningAgent, how: str) -> None:
             denial = denials.denial(denials.Reason.EXPELLED, cluster=CLUSTER.cluster)
             goodbye = hanse_pb2.Goodbye(reason=denial.reason, message=denial.message, may_return=False)
             edge.hub.to_say.put_nowait(hanse_pb2.HubMessage(goodbye=goodbye))
-        with pytest.raises(hub_link.PermanentlyDenied, match="expelled from the federation") as caught:
+        with pytest.raises(hub_link.PermanentlyDeniedError, match="expelled from the federation") as caught:
             await task
         assert caught.value.reason == "Expelled"
 
@@ -429,7 +429,7 @@ async def test_who_leaves_says_so_and_goes_when_the_hub_knows(edge: RunningAgent
         edge.leaving.set()
         await edge.hub.hear("leaving")
         edge.hub.guard.revoke(authorisation.Revocations(left=frozenset({CLUSTER.cluster})))
-        with pytest.raises(hub_link.PermanentlyDenied, match="join again with a new token") as caught:
+        with pytest.raises(hub_link.PermanentlyDeniedError, match="join again with a new token") as caught:
             await task
         assert caught.value.reason == "Revoked"
         assert edge.hub.heard.empty()

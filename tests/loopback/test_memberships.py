@@ -172,10 +172,10 @@ async def test_a_second_cluster_that_joins_with_a_token_for_the_name_replaces_th
         await first.until_sessions(1)
         await asyncio.sleep(1)  # certificates have whole seconds
         async with second.running():
-            with pytest.raises(hub_link.PermanentlyDenied, match="another cluster joined as zurich"):
+            with pytest.raises(hub_link.PermanentlyDeniedError, match="another cluster joined as zurich"):
                 await replaced
             async with first.running() as restarted:
-                with pytest.raises(hub_link.PermanentlyDenied, match="another cluster joined as zurich"):
+                with pytest.raises(hub_link.PermanentlyDeniedError, match="another cluster joined as zurich"):
                     await restarted
             assert (first.sessions, second.sessions) == (1, 1)
 
@@ -204,10 +204,12 @@ async def test_an_edge_whose_resource_was_deleted_says_so_and_returns_with_a_new
     async with edge.running() as connected:
         await edge.until_sessions(1)
         await hub.app.store.delete(*ZURICH)
-        with pytest.raises(hub_link.PermanentlyDenied, match=r"was deleted.*join again with a new token"):
+        with pytest.raises(
+            hub_link.PermanentlyDeniedError, match=r"was deleted.*join again with a new token"
+        ):
             await connected
     async with edge.running() as restarted:
-        with pytest.raises(hub_link.PermanentlyDenied, match="was deleted"):
+        with pytest.raises(hub_link.PermanentlyDeniedError, match="was deleted"):
             await restarted
     edge.give_token(ALSO_FOR_ZURICH)
     async with edge.running():

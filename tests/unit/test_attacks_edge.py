@@ -70,7 +70,7 @@ def assignment(**fields: object) -> pb.Assignment:
 )
 def test_assignments_that_are_none(fields: dict[str, object]) -> None:
     """Foreign schemes of addresses, digests that are paths, JSON that is none: refused in one way."""
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.from_wire(assignment(**fields))
 
 
@@ -80,7 +80,7 @@ def test_names_do_not_become_paths(tmp_path: pathlib.Path) -> None:
     for uid, name in (("../../x", "../../../etc"), ("/", "/"), ("a\x00b", "é" * 500), ("", "-")):
         read = assignments.Assignment(uid, "cardiology", name, "heart", DIGEST)
         assert paths.client(read).parent == tmp_path / "clients"
-        assert interface.Workload(client_workloads.name_of(uid, name), ("x",), paths.client(read))
+        assert interface.Workload(client_workloads.make_name(uid, name), ("x",), paths.client(read))
 
 
 def test_an_installed_app_has_no_digest_to_be_allowed_by() -> None:

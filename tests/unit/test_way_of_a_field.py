@@ -121,14 +121,14 @@ def test_each_other_field_of_an_assignment_changes_the_job(name: str) -> None:
 
 def configuration(assignment: assignments.Assignment) -> bytes:
     """Return the configuration of a client on a machine or in a simulation."""
-    process = client_workloads.process(
+    process = client_workloads.build_process(
         assignment,
         decision.Allowed("rule"),
         cluster="zurich",
         paths=client_workloads.AgentPaths(pathlib.Path("/state")),
         node_config={},
         state_key=b"",
-        way_out=client_workloads.Upstream("127.0.0.1:8444", "gate"),
+        upstream=client_workloads.Upstream("127.0.0.1:8444", "gate"),
         python="python3",
         log_level="INFO",
     )

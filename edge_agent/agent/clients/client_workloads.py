@@ -48,7 +48,7 @@ MAXIMUM_NOTE_BYTES = 200 * 1024
 """Kubernetes allows 256 KiB of annotations."""
 
 GATE_ANNOTATION = "hanse.dev/gate"
-"""The annotation that identifies a client's gate, see `gate_mark`."""
+"""The annotation that identifies a client's gate, see `make_gate_mark`."""
 
 LABELS = kube_objects.labels("client")
 """Labels of all clients and of no other pods."""
@@ -106,7 +106,7 @@ class AgentPaths:
 
     def client(self, assignment: assignments.Checked) -> pathlib.Path:
         """The directory of one assignment's client. It is removed with the assignment."""
-        return self.clients / name_of(assignment.uid, assignment.name)
+        return self.clients / make_name(assignment.uid, assignment.name)
 
     def state_key(self, assignment: assignments.Checked) -> pathlib.Path:
         """The file with the key that encrypts the client's saved state."""
@@ -129,10 +129,10 @@ class AgentPaths:
 
     def client_credentials(self, assignment: assignments.Checked) -> pathlib.Path:
         """The certificate with which the gate connects for this client."""
-        return self.routes / name_of(assignment.uid, assignment.name) / CREDENTIALS.name
+        return self.routes / make_name(assignment.uid, assignment.name) / CREDENTIALS.name
 
 
-def name_of(uid: str, training_name: str) -> str:
+def make_name(uid: str, training_name: str) -> str:
     """Return the workload's name. It is readable, at most 63 characters long, and as unique as the uid."""
     readable = re.sub(r"[^a-z0-9]+", "-", training_name.lower())[:40].strip("-")
     return f"client-{readable}-{hashlib.sha256(uid.encode()).hexdigest()[:10]}"
@@ -198,7 +198,7 @@ class Upstream:
     credential_directory: pathlib.Path | None = None
 
 
-def process(
+def build_process(
     assignment: assignments.Checked,
     allowed: decision.Allowed,
     *,
@@ -208,7 +208,7 @@ def process(
     results: pathlib.Path | None = None,
     files: pathlib.Path | None = None,
     state_key: bytes,
-    way_out: Upstream,
+    upstream: Upstream,
     python: str,
     log_level: config.LogLevel,
 ) -> interface.Workload:
@@ -223,12 +223,12 @@ def process(
     Raises: pydantic.ValidationError if run_config contains anything but scalars.
     """
     directory = paths.client(assignment)
-    client_config = _configuration(
+    client_config = _build_config(
         assignment,
         cluster=cluster,
-        aggregator_address=way_out.address,
-        aggregator_server_name=way_out.server_name,
-        credential_directory=way_out.credential_directory or directory,
+        aggregator_address=upstream.address,
+        aggregator_server_name=upstream.server_name,
+        credential_directory=upstream.credential_directory or directory,
         app_directory=paths.bundle(assignment.app_digest) if assignment.from_bundle else None,
         node_config=dict(node_config),
         state_directory=directory / "state",
@@ -239,7 +239,7 @@ def process(
         data_revision=allowed.data_revision,
     )
     return interface.Workload(
-        name=name_of(assignment.uid, assignment.name),
+        name=make_name(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
         argv=(python, "-P", "-m", "edge_agent.client", "--config", str(directory / CONFIG_NAME)),
         directory=directory,
@@ -247,14 +247,14 @@ def process(
         files={
             CONFIG_NAME: client_config.model_dump_json(indent=1).encode(),
             STATE_KEY_NAME: state_key,
-            **way_out.pass_files,
+            **upstream.pass_files,
         },
         resources=interface.Resources(requests=assignment.requests, limits=allowed.limits),
         image=assignment.image,
     )
 
 
-def pod(
+def build_pod(
     hub: str,
     assignment: assignments.Checked,
     allowed: decision.Allowed,
@@ -268,7 +268,7 @@ def pod(
     """
     if offer.mount is None:
         raise offers.DatasetUnavailable(offer.unavailable or f"data set {offer.name} has no volume")
-    client_config = _configuration(
+    client_config = _build_config(
         assignment,
         cluster=settings.cluster,
         aggregator_address=addresses.join(prepared.gate.ip, prepared.gate.port),
@@ -296,7 +296,7 @@ def pod(
         results = dataclasses.replace(results, sub_path=_locate_results(assignment))
     scratch = {"emptyDir": {"sizeLimit": settings.scratch_size}}
     return interface.Workload(
-        name=name_of(assignment.uid, assignment.name),
+        name=make_name(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
         argv=(
             *("python3", "-P", "-m", "edge_agent.client"),
@@ -311,14 +311,14 @@ def pod(
             CONFIG_NAME: client_config.model_dump_json(indent=1).encode(),
             STATE_KEY_NAME: prepared.state_key,
         },
-        resources=resources(assignment, allowed),
+        resources=compute_resources(assignment, allowed),
         image=assignment.image or settings.default_image,
         pod=interface.Pod(
             namespace=settings.namespace,
-            labels={**LABELS, **labels_of(assignment)},
+            labels={**LABELS, **make_labels(assignment)},
             annotations={
-                ASSIGNMENT_ANNOTATION: _note(hub, assignment),
-                GATE_ANNOTATION: gate_mark(prepared.gate, prepared.credentials),
+                ASSIGNMENT_ANNOTATION: _serialise_assignment(hub, assignment),
+                GATE_ANNOTATION: make_gate_mark(prepared.gate, prepared.credentials),
                 **runtime_pods.KEEP_LOG,  # kept_logs deletes it
             },
             mounts=(
@@ -326,7 +326,7 @@ def pod(
                 interface.Mount(STATE, prepared.state or scratch, read_only=False),
                 interface.Mount(SCRATCH, scratch, read_only=False),
                 *([results] if results is not None else []),
-                *([] if prepared.models is None else [_models(prepared.models[0])]),
+                *([] if prepared.models is None else [_mount_models(prepared.models[0])]),
             ),
             secret_directories={CREDENTIALS: dict(prepared.credentials)},
             blobs={APP: prepared.bundle} if prepared.bundle is not None else {},
@@ -341,7 +341,7 @@ def pod(
             queue_labels={} if allowed.queue is None else allowed.queue.labels,
             check=None
             if allowed.release is None
-            else _network_check(client_config, settings, resources(assignment, allowed)),
+            else _build_network_check(client_config, settings, compute_resources(assignment, allowed)),
         ),
     )
 
@@ -349,14 +349,14 @@ def pod(
 def _locate_results(assignment: assignments.Checked) -> str:
     """Return the client's directory within the owner's results.
 
-    No rule judges an evaluation's own name, so that name alone could be the one of another training.
+    The hub chooses an evaluation's name freely. Without the prefix, it could name another training's results.
     """
     if assignment.evaluates is None:
         return assignment.training
     return f"{assignment.training}.{assignment.name}"
 
 
-def _network_check(
+def _build_network_check(
     client: config.ClientConfig, settings: ClientSettings, resources: interface.Resources
 ) -> interface.Preparation:
     """Return the step that checks whether a client's pod reaches more than its gate.
@@ -371,7 +371,7 @@ def _network_check(
     return interface.Preparation(settings.agent_image or settings.default_image, argv, resources=resources)
 
 
-def _configuration(assignment: assignments.Checked, **fields: Any) -> config.ClientConfig:
+def _build_config(assignment: assignments.Checked, **fields: Any) -> config.ClientConfig:
     """Return a client's configuration. fields: the fields that do not come from the assignment."""
     return config.ClientConfig(
         dataset=assignment.dataset,
@@ -386,19 +386,19 @@ def _configuration(assignment: assignments.Checked, **fields: Any) -> config.Cli
     )
 
 
-def _models(claim: str) -> interface.Mount:
+def _mount_models(claim: str) -> interface.Mount:
     source = {"persistentVolumeClaim": {"claimName": claim}}
     return interface.Mount(MODELS, source, read_only=False, one_node=True)
 
 
-def _note(hub: str, assignment: assignments.Checked) -> str:
+def _serialise_assignment(hub: str, assignment: assignments.Checked) -> str:
     note = assignments.to_text(hub, assignment)
     if len(note) <= MAXIMUM_NOTE_BYTES:
         return note
     return assignments.to_text(hub, dataclasses.replace(assignment, run_config=""))
 
 
-def completed(assignment: assignments.Checked, client_config: bytes) -> assignments.Checked:
+def restore_run_config(assignment: assignments.Checked, client_config: bytes) -> assignments.Checked:
     """Return the assignment from an annotation, with the run config if that was too long for the annotation.
 
     client_config: the content of the client's CONFIG_NAME file, which also has the run config.
@@ -407,13 +407,13 @@ def completed(assignment: assignments.Checked, client_config: bytes) -> assignme
     return dataclasses.replace(assignment, run_config=run_config)
 
 
-def gate_mark(gate: interface.Destination, pass_files: Mapping[str, bytes]) -> str:
+def make_gate_mark(gate: interface.Destination, pass_files: Mapping[str, bytes]) -> str:
     """Return the gate's address and a digest of its authority. A client can use no other gate."""
     authority = hashlib.sha256(pass_files["ca.crt"]).hexdigest()[:16]
     return f"{addresses.join(gate.ip, gate.port)} {authority}"
 
 
-def labels_of(assignment: assignments.Checked) -> dict[str, str]:
+def make_labels(assignment: assignments.Checked) -> dict[str, str]:
     """Return the labels with an object's training and data set."""
     return {
         "hanse.dev/training": assignment.name,
@@ -422,11 +422,11 @@ def labels_of(assignment: assignments.Checked) -> dict[str, str]:
     }
 
 
-def resources(assignment: assignments.Assignment, allowed: decision.Allowed) -> interface.Resources:
-    return granted(assignment.requests, assignment.limits, allowed)
+def compute_resources(assignment: assignments.Assignment, allowed: decision.Allowed) -> interface.Resources:
+    return grant_resources(assignment.requests, assignment.limits, allowed)
 
 
-def granted(
+def grant_resources(
     requests: Mapping[str, str], limits: Mapping[str, str], allowed: decision.Allowed
 ) -> interface.Resources:
     """Return the requests and limits of a pod, given those that the hub asks for.
@@ -444,7 +444,7 @@ def granted(
     return interface.Resources(requests=dict(requests), limits=grants)
 
 
-def closed_addresses(environment: Mapping[str, str], resolv_conf: str) -> tuple[str, ...]:
+def list_closed_addresses(environment: Mapping[str, str], resolv_conf: str) -> tuple[str, ...]:
     """Return the IP addresses that must be blocked for clients: those of the API server and of the name
     servers.
     """

@@ -56,7 +56,7 @@ class Retention:
 def mark(state_directory: pathlib.Path, assigned: Iterable[assignments.Checked], now: dt.datetime) -> None:
     """Mark the failed trainings, and unmark those that go on. It blocks briefly. Raises: OSError."""
     for assignment in assigned:
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         path = routes.locate_state(state_directory, name) / _MARK_NAME
         if not assignment.failed:
             path.unlink(missing_ok=True)
@@ -74,7 +74,7 @@ def list_failed_before(state_directory: pathlib.Path, moment: dt.datetime) -> li
 
 def _read(path: pathlib.Path) -> tuple[dt.datetime, assignments.Checked] | None:
     """Return None if the mark is missing or damaged."""
-    with contextlib.suppress(FileNotFoundError, ValueError, assignments.InvalidAssignment):
+    with contextlib.suppress(FileNotFoundError, ValueError, assignments.InvalidAssignmentError):
         stored = _Mark.model_validate_json(path.read_bytes())
         return stored.since, assignments.from_text(stored.assignment)[1]
     return None

@@ -50,7 +50,7 @@ _NOT_GIVEN = {
 def describe_client(assignment: assignments.Checked, allowed: decision.Allowed) -> Setup:
     """Return the setup with which a client would start now."""
     wheels = None if assignment.packages is None or allowed.hub_wheels is None else sorted(allowed.hub_wheels)
-    limits = client_workloads.resources(assignment, allowed).limits
+    limits = client_workloads.compute_resources(assignment, allowed).limits
     return {**allowed.setup, LIMITS: _digest_limits(limits), WHEELS: _digest(wheels)}
 
 
@@ -101,7 +101,7 @@ def of_job(job: Mapping[str, Any], client_config: bytes) -> Setup:
     offer = offers.Offer(
         "",
         node_config=json.loads(client_config)["node_config"],
-        mount=mounts.get("mount-0"),  # `client_workloads.pod` lists the data first
+        mount=mounts.get("mount-0"),  # `client_workloads.build_pod` lists the data first
         results_mount=None if results is None else dataclasses.replace(results, sub_path=""),
     )
     has_check = any(entry["name"] == pod_states.CHECK for entry in spec.get("initContainers", ()))

@@ -24,7 +24,7 @@ def describe(assignment: assignments.Checked) -> Owner:
     """Return the owner of what this assignment's client saves. An upgrade of the edge does not change it."""
     code = [assignment.training, assignment.proven_digest, assignment.client_app, assignment.image]
     digest = hashlib.sha256(json.dumps(code).encode()).hexdigest()[:40]  # a label has at most 63 characters
-    return {**client_workloads.labels_of(assignment), CODE_LABEL: digest}
+    return {**client_workloads.make_labels(assignment), CODE_LABEL: digest}
 
 
 def is_foreign(recorded: Owner, asking: Owner) -> bool:

@@ -64,7 +64,7 @@ class Revisions:
 
     def follow(self, assignment: assignments.Checked, offer: offers.Offer) -> Revision:
         """Return the current revision, which is a new one if the offer has other data. It blocks briefly."""
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         earlier = self._read(name)
         revision = _advance(earlier, offer)
         if revision == earlier:

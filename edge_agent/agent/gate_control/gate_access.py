@@ -38,15 +38,15 @@ class GateAccess:
 
     def issue_pass(self, assignment: assignments.Checked, copy: int = 0) -> directory.Material:
         """Return the credentials of a client. Earlier ones stay valid."""
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         revision = self.revisions.read_number(name)
         purpose = local_certificates.compute_purpose(assignment.dataset, assignment.proven_digest, revision)
         return self._authority.issue(local_certificates.Pass(name, copy, purpose))
 
-    def route_of(
+    def build_route(
         self, hub: str, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> routes.Route:
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         return routes.Route(
             name=name,
             hub=hub,
@@ -104,7 +104,7 @@ class GateAccess:
         elif mark.parent.exists() and not mark.exists():
             mark.touch()
 
-    def hold_of(self, route: routes.Route) -> holds.Hold | None:
+    def read_hold(self, route: routes.Route) -> holds.Hold | None:
         return holds.HoldFile(self.routes_directory, route).read()
 
     def discard(self, name: str) -> None:

@@ -159,7 +159,7 @@ class MachineBackend(process_backend.ProcessBackend):
             client,
             files=files,
             environment=environment,
-            resources=client_workloads.resources(assignment, allowed),
+            resources=client_workloads.compute_resources(assignment, allowed),
             sandbox=interface.Sandbox(tuple(reads), writes),
         )
 

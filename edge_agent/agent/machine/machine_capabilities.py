@@ -33,7 +33,7 @@ class Capabilities(pydantic.BaseModel, frozen=True):
     def _refusal(
         self, assignment: assignments.Assignment, allowed: decision.Allowed
     ) -> tuple[_Reason, str] | None:
-        limits = client_workloads.resources(assignment, allowed).limits
+        limits = client_workloads.compute_resources(assignment, allowed).limits
         gpus = meta.quantity(limits.get(rules.GPU_RESOURCE, "0"))
         if assignment.image or not assignment.from_bundle:
             return _Reason.IMAGE_NOT_ALLOWED, (

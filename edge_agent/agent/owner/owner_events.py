@@ -9,6 +9,7 @@ import asyncio
 import collections
 import dataclasses
 import datetime as dt
+import enum
 import pathlib
 import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -32,6 +33,14 @@ NEARLY_FULL_SHARE = 0.8
 LOW_FREE_BYTES = 64 * 2**20
 
 
+class _Reason(enum.StrEnum):
+    APPROVAL_NEEDED = "ApprovalNeeded"
+    DUPLICATE_AGENT = "DuplicateAgent"
+    REPLY_STOPPED = "ReplyStopped"
+    BUDGET_LOW = "BudgetLow"
+    AUDIT_LOG_NEARLY_FULL = "AuditLogNearlyFull"
+
+
 @dataclasses.dataclass(frozen=True, slots=True)
 class OwnerState:
     """Holds the facts from which the notices follow.
@@ -52,7 +61,7 @@ class _Notice:
     """
 
     about: owner_objects.Declared
-    reason: str
+    reason: _Reason
     subject: str
     message: str
 
@@ -152,32 +161,32 @@ class OwnerEvents:
                 message = (
                     f"{terms.training} waits for your approval to use {terms.dataset}; see `hanse approve`"
                 )
-                yield _Notice(policy, "ApprovalNeeded", terms.id, message)
+                yield _Notice(policy, _Reason.APPROVAL_NEEDED, terms.id, message)
         datasets = {item.spec.name: item for item in owned.datasets if item.name not in owned.shadowed}
         for name, dataset in datasets.items() if self._has_unreported_copy else ():
-            yield _Notice(dataset, "DuplicateAgent", name, hub_link.HAS_COPY)
+            yield _Notice(dataset, _Reason.DUPLICATE_AGENT, name, hub_link.HAS_COPY)
         for name, training, cause in self._unreported_stops:
             if name in datasets:
                 message = f"the gate stopped a reply of {training} ({cause}); see `hanse audit show`"
-                yield _Notice(datasets[name], "ReplyStopped", f"{name} {training} {cause}", message)
+                yield _Notice(datasets[name], _Reason.REPLY_STOPPED, f"{name} {training} {cause}", message)
         for name, status in owner_state.budgets.items():
             privacy = datasets[name].spec.privacy if name in datasets else None
             if privacy and owner_webhook.is_low(status, privacy.epsilon):
                 message = f"epsilon {status.left_epsilon} of {privacy.epsilon} is left for further trainings"
-                yield _Notice(datasets[name], "BudgetLow", name, message)
+                yield _Notice(datasets[name], _Reason.BUDGET_LOW, name, message)
         for policy in owned.policies[:1]:  # the log's status is in the policies
             if self._log_fill >= NEARLY_FULL_SHARE:
                 message = (
                     f"the audit log is {self._log_fill:.0%} full, and at 100% its oldest lines are removed; "
                     "archive them with `hanse audit show -o json --after LINE`"
                 )
-                yield _Notice(policy, "AuditLogNearlyFull", "size", message)
+                yield _Notice(policy, _Reason.AUDIT_LOG_NEARLY_FULL, "size", message)
             if self._free_bytes is not None and self._free_bytes < LOW_FREE_BYTES:
                 message = (
                     f"the volume of the audit log has {sentences.size(self._free_bytes)} free, and nothing "
                     "leaves the edge when it is full; enlarge the claim hanse-gate"
                 )
-                yield _Notice(policy, "AuditLogNearlyFull", "volume", message)
+                yield _Notice(policy, _Reason.AUDIT_LOG_NEARLY_FULL, "volume", message)
 
     def _event(self, notice: _Notice, now: dt.datetime) -> client.Object:
         about, moment = notice.about, f"{now.astimezone(dt.UTC):%Y-%m-%dT%H:%M:%SZ}"
@@ -192,7 +201,7 @@ class OwnerEvents:
                 "name": about.name,
                 "uid": about.metadata.uid,
             },
-            "type": "Normal" if notice.reason == "ApprovalNeeded" else "Warning",
+            "type": "Normal" if notice.reason is _Reason.APPROVAL_NEEDED else "Warning",
             "reason": notice.reason,
             "message": untrusted_text.one_line(notice.message, 1024),
             "source": {"component": "hanse-agent"},

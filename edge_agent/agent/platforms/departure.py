@@ -40,7 +40,9 @@ CONFIRMATIONS = frozenset(
 def has_left(error: Exception, is_leaving: asyncio.Event) -> bool:
     """Whether the hub ended the session because this edge leaves."""
     return (
-        is_leaving.is_set() and isinstance(error, links.PermanentlyDenied) and error.reason in CONFIRMATIONS
+        is_leaving.is_set()
+        and isinstance(error, links.PermanentlyDeniedError)
+        and error.reason in CONFIRMATIONS
     )
 
 

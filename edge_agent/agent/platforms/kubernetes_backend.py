@@ -119,22 +119,24 @@ class KubernetesBackend(backends.Backend):
             note = annotations.get(client_workloads.ASSIGNMENT_ANNOTATION, "")
             try:
                 hub, assignment = assignments.from_text(note)
-                name = client_workloads.name_of(assignment.uid, assignment.name)
+                name = client_workloads.make_name(assignment.uid, assignment.name)
                 if name != metadata["name"]:
-                    raise assignments.InvalidAssignment(f"the note is one of {name}")
-                mark = client_workloads.gate_mark(
+                    raise assignments.InvalidAssignmentError(f"the note is one of {name}")
+                mark = client_workloads.make_gate_mark(
                     await self._gate_address(), self.gate.issue_pass(assignment).files
                 )
                 if annotations.get(client_workloads.GATE_ANNOTATION) != mark:
-                    raise assignments.InvalidAssignment("it does not connect through this gate")
+                    raise assignments.InvalidAssignmentError("it does not connect through this gate")
                 if not assignment.run_config:
-                    assignment = client_workloads.completed(assignment, await self._client_config(name))
+                    assignment = client_workloads.restore_run_config(
+                        assignment, await self._client_config(name)
+                    )
                 if setups.ANNOTATION in annotations:
                     setup = json.loads(annotations[setups.ANNOTATION])
                 else:
                     setup = setups.of_job(job, await self._client_config(name))
             except (
-                assignments.InvalidAssignment,
+                assignments.InvalidAssignmentError,
                 interface.RuntimeUnavailable,
                 json.JSONDecodeError,
             ) as error:
@@ -148,11 +150,11 @@ class KubernetesBackend(backends.Backend):
         return tuple(clients)
 
     async def _client_config(self, name: str) -> bytes:
-        """Return the configuration of a running client. Raises: InvalidAssignment."""
+        """Return the configuration of a running client. Raises: InvalidAssignmentError."""
         try:
             secret = await self._api.get("Secret", runtime_pods.files_name(name), self._settings.namespace)
         except errors.NotFound as error:
-            raise assignments.InvalidAssignment("its configuration is not there any more") from error
+            raise assignments.InvalidAssignmentError("its configuration is not there any more") from error
         return base64.b64decode(secret["data"][client_workloads.CONFIG_NAME])
 
     async def provide_environment(
@@ -194,7 +196,7 @@ class KubernetesBackend(backends.Backend):
             if assignment.from_bundle
             else None
         )
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         state, state_key = await self._state(name, assignment, needs_claim=offer.protection is None)
         key = "" if self._packages is None else self._packages.key_of(assignment)
         models = (
@@ -207,7 +209,7 @@ class KubernetesBackend(backends.Backend):
         )
         if allowed.queue is not None and not await runtime_jobs.has_kueue(self._api, name):
             allowed = dataclasses.replace(allowed, queue=None)  # copies then need no reservation
-        workload = client_workloads.pod(hub, assignment, allowed, offer, prepared, self._settings)
+        workload = client_workloads.build_pod(hub, assignment, allowed, offer, prepared, self._settings)
         workload = setups.annotate(workload, setups.describe_client(assignment, allowed))
         return environment_mounts.with_environment(workload, key) if key else workload
 
@@ -310,7 +312,7 @@ class KubernetesBackend(backends.Backend):
         """Remove the client's saved state. Its other objects were removed when it ended."""
         if self._packages is not None:
             self._packages.forget(assignment.uid)
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         if self._claims is not None:
             await self._claims.remove(name)
             await self._claims.prune(lambda copy: copy == name or copy_workloads.client_of(copy) != name)

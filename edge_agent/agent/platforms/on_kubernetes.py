@@ -70,7 +70,7 @@ async def run(
                 _run(config, kubernetes, paths, patient, api, leaving, evicted, now),
                 _until_stopped(kubernetes, paths, api, stop, leaving, evicted),
             )
-    except links.PermanentlyDenied as error:
+    except links.PermanentlyDeniedError as error:
         if not departure.has_left(error, leaving):
             raise
         _log.info("left the federation", cluster=config.cluster)
@@ -107,13 +107,13 @@ def _membership_has_ended(error: Exception) -> bool:
     """Whether the cluster's membership has ended, so that aggregators reject its clients. Other errors, such
     as a wrong CA pin, do not show that.
     """
-    if isinstance(error, links.PermanentlyDenied):
+    if isinstance(error, links.PermanentlyDeniedError):
         return error.reason not in KEEP_THE_MEMBERSHIP
     return isinstance(error, credentials.MembershipEnded)
 
 
 def _has_only_expired(error: Exception) -> bool:
-    if isinstance(error, links.PermanentlyDenied):
+    if isinstance(error, links.PermanentlyDeniedError):
         return error.reason == denials.Reason.CERTIFICATE_EXPIRED
     return isinstance(error, credentials.CertificateExpired)
 
@@ -142,7 +142,7 @@ async def _run(
     tolerations = runtime_pods.leaving_lost_nodes(
         [toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations]
     )
-    inside = client_workloads.closed_addresses(os.environ, _resolv_conf())
+    inside = client_workloads.list_closed_addresses(os.environ, _resolv_conf())
     platform = runtime_pods.Platform(
         runtime_class=kubernetes.runtime_class,
         priority_class=kubernetes.priority_class,
@@ -277,7 +277,7 @@ async def _run(
                 now=now,
             ),
         )
-    except (credentials.NotEnrolled, links.PermanentlyDenied) as error:
+    except (credentials.NotEnrolled, links.PermanentlyDeniedError) as error:
         if departure.has_left(error, leaving):
             await departure.leave_receipt(api, kubernetes.namespace)
         if _membership_has_ended(error):

@@ -102,7 +102,7 @@ class _Machine:
                 self._until_left(),
                 stop.wait(),
             )
-        except (credentials.NotEnrolled, links.PermanentlyDenied) as error:
+        except (credentials.NotEnrolled, links.PermanentlyDeniedError) as error:
             self._status.end = str(error)
             self._status.has_left = departure.has_left(error, self._leaving)
             raise

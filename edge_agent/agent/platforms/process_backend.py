@@ -67,7 +67,7 @@ class ProcessBackend(backends.Backend):
         state_key = await asyncio.to_thread(
             state_directories.provide, self.paths, assignment, is_synced=not self.is_simulated
         )
-        return client_workloads.process(
+        return client_workloads.build_process(
             assignment,
             allowed,
             cluster=self._cluster,
@@ -76,12 +76,12 @@ class ProcessBackend(backends.Backend):
             results=offer.results,
             files=self._client_files,
             state_key=state_key,
-            way_out=self._way_out(assignment, allowed, offer),
+            upstream=self._choose_upstream(assignment, allowed, offer),
             python=sys.executable,
             log_level=self._log_level,
         )
 
-    def _way_out(
+    def _choose_upstream(
         self, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> client_workloads.Upstream:
         return client_workloads.Upstream(
@@ -140,7 +140,7 @@ class ProcessBackend(backends.Backend):
 
     async def discard(self, assignment: assignments.Checked) -> None:
         """Remove the client's directory with its keys and state."""
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         self._tails.pop(name, None)
         await asyncio.to_thread(processes.remove_tree, self.paths.data / name)  # its parts
         await asyncio.to_thread(processes.remove_tree, self.paths.client(assignment))

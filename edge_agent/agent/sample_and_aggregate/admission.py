@@ -95,7 +95,7 @@ class Admission:
                 durable.replace(mark, b"", mode=0o600)
 
     def _locate_state(self, assignment: assignments.Checked) -> pathlib.Path:
-        name = client_workloads.name_of(assignment.uid, assignment.name)
+        name = client_workloads.make_name(assignment.uid, assignment.name)
         return routes.locate_state(self._state_directory, name)
 
     def _fit_into_budget(

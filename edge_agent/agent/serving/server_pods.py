@@ -87,7 +87,7 @@ def _with_claims(
     """Return the server as it would be with its claims mounted."""
     model = record.wanted
     name = name_of(*model.key)
-    granted = client_workloads.granted(model.requests, model.limits, allowed)
+    granted = client_workloads.grant_resources(model.requests, model.limits, allowed)
     workload = interface.Workload(
         name=name,
         argv=server_objects.command(model.name, choice.version_of(serves), model.predictor),

@@ -51,7 +51,7 @@ class Changes:
 
     unchanged: replies.Reply
     clip_norm: float
-    kind: budget.Kind = "arrays"
+    kind: budget.Kind = budget.Kind.ARRAYS
     shares_noise: bool = False
 
     @property
@@ -98,7 +98,7 @@ class Metrics:
 
     unchanged: replies.Reply
     ranges: Sequence[dataset_privacy.PrivateMetric]
-    kind: budget.Kind = "metrics"
+    kind: budget.Kind = budget.Kind.METRICS
 
     @property
     def reach(self) -> float:

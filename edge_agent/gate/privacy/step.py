@@ -80,7 +80,7 @@ class PrivacyStep:
         if masks is None or not masks.is_demanded or rule is None or rule.round_to:
             return None
         try:
-            cost = self._compute_cost(self._budgets.read(self._terms), "arrays", rule)
+            cost = self._compute_cost(self._budgets.read(self._terms), budget.Kind.ARRAYS, rule)
         except budget_file.BudgetLost as error:
             raise replies.Refused(str(error)) from error
         step = mechanism.compute_step(self._terms.clip_norm, self._terms.divisor)
@@ -174,7 +174,7 @@ class PrivacyStep:
         return ledger
 
     def _compute_cost(self, ledger: budget.Ledger, kind: budget.Kind, rule: release.Release) -> float:
-        is_once = kind == "metrics" and rule.metrics is not release.MetricRounds.EACH_ROUND
+        is_once = kind == budget.Kind.METRICS and rule.metrics is not release.MetricRounds.EACH_ROUND
         allowance = self._terms.allowance * compute_share(kind, rule)
         return ledger.account(self._key).compute_next_cost(
             kind, allowance, 1 if is_once else self._route.rounds
@@ -210,4 +210,4 @@ class PrivacyStep:
 def compute_share(kind: budget.Kind, rule: release.Release) -> float:
     """Return the share of a training's allowance for all replies of one kind."""
     metrics_share = budget.METRICS_SHARE if rule.app_metrics else 0.0
-    return metrics_share if kind == "metrics" else 1 - metrics_share
+    return metrics_share if kind == budget.Kind.METRICS else 1 - metrics_share

@@ -6,6 +6,7 @@ So neither a new name nor a new volume gives the same persons a new budget.
 
 from __future__ import annotations
 
+import enum
 import math
 from collections.abc import Collection, Iterable
 from typing import Annotated, Literal
@@ -22,8 +23,14 @@ METRICS_SHARE = 0.1
 TOLERANCE = 1e-9
 """Sums of costs differ by less than this because of rounding."""
 
-Kind = Literal["arrays", "metrics"]
 Cost = Annotated[float, pydantic.Field(ge=0, allow_inf_nan=False)]
+
+
+class Kind(enum.StrEnum):
+    """What a reply is charged for. The ledger stores these values."""
+
+    ARRAYS = "arrays"
+    METRICS = "metrics"
 
 
 class _Record(pydantic.BaseModel):

@@ -57,7 +57,7 @@ class _NoGate(gate_access.GateAccess):
     def publish(self, open_routes: Sequence[routes.Route]) -> None:
         pass
 
-    def hold_of(self, route: routes.Route) -> holds.Hold | None:
+    def read_hold(self, route: routes.Route) -> holds.Hold | None:
         return None
 
 
@@ -70,7 +70,7 @@ class DirectBackend(PooledBackend):
     def gate(self) -> gate_access.GateAccess:
         return _NoGate(self.paths.routes, self.paths.gate_state, self.paths.pass_authority)
 
-    def _way_out(
+    def _choose_upstream(
         self, assignment: assignments.Checked, allowed: decision.Allowed, offer: offers.Offer
     ) -> client_workloads.Upstream:
         # This names the fields that need no gate, so that a new restriction is refused too.

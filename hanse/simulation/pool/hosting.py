@@ -89,7 +89,7 @@ class _HostedClient:
             credentials.CredentialDirectory(settings.credential_directory),
             on_message=lambda message: turns.put((self, self.inbox.put(message))),
             on_end=lambda _: None,
-            on_confirmed=self.saved.confirmed,
+            on_confirmed=self.saved.on_confirmed,
             on_withdrawn=self.inbox.withdraw,
             on_overdue=self.watchdog.limit,
             rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
@@ -223,12 +223,12 @@ class Host:
                 hosted.client = app.Client(
                     hosted.settings, state.generators, hosted.exchange, hosted.saved, hosted.watchdog
                 )
-        except app.CannotWork as error:
+        except app.StartupError as error:
             if error.reason is None:
                 raise
             if error.reason is reasons.ClusterReason.APP_NOT_LOADABLE and self._has_imported:
                 hosted.needs_process = "the app cannot be imported twice in one process"
-            elif error.may_pass:
+            elif error.is_transient:
                 raise
             hosted.exchange.refuse(error.reason, str(error))
             return

@@ -35,7 +35,7 @@ class ProcessState:
         self._is_entered = False
         self._random_state = random_state.RandomState()
         self._streams = sys.stdout, sys.stderr
-        self.generators = app.new_randomness(settings)
+        self.generators = app.create_randomness(settings)
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:

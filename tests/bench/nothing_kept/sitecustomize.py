@@ -29,7 +29,7 @@ def _aggregator() -> None:
 def _client() -> None:
     from edge_agent.client import app
 
-    app._saved_state = lambda _: None  # type: ignore[assignment]
+    app._create_saved_state = lambda _: None  # type: ignore[assignment]
 
 
 def _begin() -> None:

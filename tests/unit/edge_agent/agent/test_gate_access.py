@@ -35,7 +35,7 @@ ASSIGNMENT = assignments.Assignment(
     strategy="FedAvg",
     rounds=3,
 )
-NAME = client_workloads.name_of("u", "study")
+NAME = client_workloads.make_name("u", "study")
 OFFER = offers.Offer("rows", examples=40)
 PLAIN = decision.Allowed("rule", policy="owner")
 PROTECTIONS = {
@@ -62,7 +62,7 @@ def gate(tmp_path: pathlib.Path) -> gate_access.GateAccess:
 
 
 def route(gate: gate_access.GateAccess, allowed: decision.Allowed = PLAIN, **changes: object) -> routes.Route:
-    return gate.route_of("hub", dataclasses.replace(ASSIGNMENT, **changes), allowed, OFFER)
+    return gate.build_route("hub", dataclasses.replace(ASSIGNMENT, **changes), allowed, OFFER)
 
 
 def published(gate: gate_access.GateAccess) -> dict[str, routes.Route]:
@@ -184,7 +184,7 @@ def test_the_gate_and_the_agent_tell_each_other_about_a_client(gate: gate_access
     holds.HoldFile(gate.routes_directory, route(gate)).show(
         hold := holds.Hold(ClusterReason.STORAGE_FULL, "no room")
     )
-    assert gate.hold_of(route(gate)) == hold
+    assert gate.read_hold(route(gate)) == hold
 
 
 def test_only_the_files_of_unwanted_clients_are_removed(gate: gate_access.GateAccess) -> None:

@@ -59,7 +59,7 @@ class Client:
         if self._restarts:
             self._start()
         self._handler.take(message(message_id, action))
-        self._saved.confirmed(outbox.reply_id(message_id))
+        self._saved.on_confirmed(outbox.reply_id(message_id))
         marks = {mark.part: (mark.before, mark.after) for mark in self._sent[-1].header.state_marks}
         return self._found, *marks.get("context.state", ("no mark", "no mark"))
 

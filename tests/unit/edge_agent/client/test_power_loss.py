@@ -28,9 +28,9 @@ def answer(disk: power.Disk, numbers: range) -> dict[int, bytes]:
     for number in numbers:
         message_id, send = f"t-{number}-5", functools.partial(disk.acknowledge, number)
         seconds = 0 if number == QUICK else saved_state.WORTH_SAVING_SECONDS
-        client_state.answered(message_id, counted(STATES[number]), replies[number], send, seconds)
+        client_state.save_answer(message_id, counted(STATES[number]), replies[number], send, seconds)
         if number in CONFIRMED:
-            client_state.confirmed(outbox.reply_id(message_id))
+            client_state.on_confirmed(outbox.reply_id(message_id))
     client_state.close()
     disk.take_images()
     return {number: stream(sent) for number, sent in replies.items()}

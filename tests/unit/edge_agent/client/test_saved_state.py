@@ -55,7 +55,7 @@ def test_a_successor_finds_state_and_reply_bit_for_bit(directory: Path) -> None:
     assert bits(first.state) == bits(EMPTY)
     assert first.replies == {}
     large = os.urandom(3 * encrypted_files.CHUNK_BYTES + 17)
-    first.keep.answered("t-1-5", counted(1), sent := reply("t-1-5", large))
+    first.keep.save_answer("t-1-5", counted(1), sent := reply("t-1-5", large))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(counted(1))
@@ -68,7 +68,7 @@ def test_a_successor_finds_state_and_reply_bit_for_bit(directory: Path) -> None:
 def test_a_commit_of_another_version_is_read(directory: Path) -> None:
     """What a later one has added is passed over, and what an earlier one did not know may lack."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.close()
     files = numbered_files.Files(directory, KEY, lambda _: None)
     (name,) = [name for name in files.names() if name.startswith("commit-")]
@@ -84,9 +84,9 @@ def test_a_commit_of_another_version_is_read(directory: Path) -> None:
 def test_a_confirmed_reply_goes_and_the_state_stays(directory: Path) -> None:
     """Its bytes are removed from disk; a successor does not offer it."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    first.keep.confirmed(outbox.reply_id("t-1-5"))
-    first.keep.confirmed("of-nobody.reply")
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.on_confirmed(outbox.reply_id("t-1-5"))
+    first.keep.on_confirmed("of-nobody.reply")
     first.close()
     assert names(directory) == ["commit", "state"]
     second = Opened(directory)
@@ -99,16 +99,16 @@ def test_replies_that_nobody_confirmed_keep_their_order(directory: Path) -> None
     """Three answers, the second confirmed: the others are there in their order, over several deaths."""
     first = Opened(directory)
     for number in (9, 10, 11):
-        first.keep.answered(f"t-{number}-5", EMPTY, reply(f"t-{number}-5"))
-    first.keep.confirmed(outbox.reply_id("t-10-5"))
+        first.keep.save_answer(f"t-{number}-5", EMPTY, reply(f"t-{number}-5"))
+    first.keep.on_confirmed(outbox.reply_id("t-10-5"))
     first.close()
     second = Opened(directory)
     assert list(second.replies) == ["t-9-5", "t-11-5"]
-    second.keep.answered("t-12-5", counted(2), reply("t-12-5"))
+    second.keep.save_answer("t-12-5", counted(2), reply("t-12-5"))
     second.close()
     third = Opened(directory)
     assert list(third.replies) == ["t-9-5", "t-11-5", "t-12-5"]
-    third.keep.confirmed(outbox.reply_id("t-9-5"))
+    third.keep.on_confirmed(outbox.reply_id("t-9-5"))
     third.close()
     assert names(directory) == ["commit", "reply", "reply", "state"]
 
@@ -118,15 +118,15 @@ def test_only_what_changed_is_written(directory: Path) -> None:
     synced: list[int] = []
     opened = Opened(directory, sync=synced.append)
     state = counted(1)
-    opened.keep.answered("t-1-5", state, reply("t-1-5"))
+    opened.keep.save_answer("t-1-5", state, reply("t-1-5"))
     state_files = [path for path in directory.iterdir() if path.name.startswith("state")]
     before, modified_at = len(synced), state_files[0].stat().st_mtime_ns
     for number in range(2, 6):
-        opened.keep.answered(f"t-{number}-5", state, reply(f"t-{number}-5"))
-        opened.keep.confirmed(outbox.reply_id(f"t-{number}-5"))
+        opened.keep.save_answer(f"t-{number}-5", state, reply(f"t-{number}-5"))
+        opened.keep.on_confirmed(outbox.reply_id(f"t-{number}-5"))
     assert state_files[0].stat().st_mtime_ns == modified_at
     state["metrics"]["calls"] = 2  # in place, as apps do
-    opened.keep.answered("t-7-5", state, reply("t-7-5"))
+    opened.keep.save_answer("t-7-5", state, reply("t-7-5"))
     assert len(synced) - before >= 4  # state, reply, commit, names
     opened.close()
     assert not state_files[0].exists()
@@ -136,14 +136,14 @@ def test_a_quick_answer_is_written_when_a_state_goes_beyond_it(directory: Path) 
     """Before that it is made again instead; one that is confirmed by then is not written at all."""
     opened = Opened(directory)
     for number in (1, 2, 3):
-        opened.keep.answered(f"t-{number}-5", EMPTY, reply(f"t-{number}-5"), took_seconds=0.01)
-    opened.keep.confirmed(outbox.reply_id("t-2-5"))
+        opened.keep.save_answer(f"t-{number}-5", EMPTY, reply(f"t-{number}-5"), took_seconds=0.01)
+    opened.keep.on_confirmed(outbox.reply_id("t-2-5"))
     assert names(directory) == ["commit"]
-    opened.keep.answered("t-4-5", EMPTY, reply("t-4-5"))  # long, so it is kept; those before still are not
+    opened.keep.save_answer("t-4-5", EMPTY, reply("t-4-5"))  # long, so it is kept; those before still are not
     assert names(directory) == ["commit", "commit", "reply"]
     assert [file.name for file in directory.iterdir() if "reply" in file.name] == ["reply-5"]
     killed = directory.with_name("killed")
-    opened.keep.answered(
+    opened.keep.save_answer(
         "t-5-5", counted(1), reply("t-5-5"), lambda: shutil.copytree(directory, killed), took_seconds=0.01
     )
     for place in (killed, directory):
@@ -157,10 +157,10 @@ def test_a_quick_answer_is_written_when_a_state_goes_beyond_it(directory: Path) 
 def test_a_quick_answer_is_written_also_if_a_later_one_is_durable(directory: Path) -> None:
     """The durable files do not contain all replies until then."""
     opened = Opened(directory)
-    opened.keep.answered("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
-    opened.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
+    opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
+    opened.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
     waiting.until(lambda: names(directory) == ["commit", "reply"])  # the commit before is gone: it is durable
-    opened.keep.answered("t-3-5", counted(1), reply("t-3-5"))
+    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5"))
     opened.close()
     assert found_after(directory) == ["t-1-5", "t-2-5", "t-3-5"]
 
@@ -170,7 +170,7 @@ def test_a_quick_answer_is_not_tidied_away_as_it_is_written(
 ) -> None:
     """Its number is lower than that of a commit; the thread that removes files looks in that moment."""
     opened = Opened(directory)
-    opened.keep.answered("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
+    opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
     looks, has_written = threading.Event(), threading.Event()
 
     def delay_first_look(*_: object) -> None:
@@ -180,9 +180,9 @@ def test_a_quick_answer_is_not_tidied_away_as_it_is_written(
 
     for call in ("listdir", "scandir"):  # which one pathlib uses depends on the Python
         system_calls.before(monkeypatch, call, delay_first_look)
-    opened.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
+    opened.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
     assert looks.wait()
-    opened.keep.answered("t-3-5", counted(1), reply("t-3-5"))
+    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5"))
     has_written.set()
     opened.close()
     assert found_after(directory) == ["t-1-5", "t-2-5", "t-3-5"]
@@ -197,11 +197,11 @@ def test_replies_that_found_no_room_are_written_with_a_later_state(
         monkeypatch, "open", errno.ENOSPC, lambda path, *_: full[0] and Path(path).name.startswith("reply")
     )
     opened = Opened(directory)
-    opened.keep.answered("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
-    opened.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
-    opened.keep.answered("t-3-5", counted(1), reply("t-3-5"))
+    opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
+    opened.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
+    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5"))
     full[0] = False
-    opened.keep.answered("t-4-5", counted(2), reply("t-4-5"))
+    opened.keep.save_answer("t-4-5", counted(2), reply("t-4-5"))
     opened.close()
     after = Opened(directory)
     assert list(after.replies) == ["t-1-5", "t-2-5", "t-3-5", "t-4-5"]
@@ -229,12 +229,12 @@ def test_a_full_disk_has_room_again_when_replies_are_confirmed(
     monkeypatch.setattr(os, "fdopen", lambda descriptor, mode, **_: FileOnSmallDisk(descriptor, mode))
     opened = Opened(directory)
     for number in (1, 2):
-        opened.keep.answered(f"t-{number}-5", EMPTY, reply(f"t-{number}-5", data), took_seconds=0.01)
-    opened.keep.answered("t-3-5", counted(1), reply("t-3-5", data))
+        opened.keep.save_answer(f"t-{number}-5", EMPTY, reply(f"t-{number}-5", data), took_seconds=0.01)
+    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5", data))
     for number in (1, 2, 3):
-        opened.keep.confirmed(outbox.reply_id(f"t-{number}-5"))
+        opened.keep.on_confirmed(outbox.reply_id(f"t-{number}-5"))
     waiting.until(lambda: "reply" not in names(directory))
-    opened.keep.answered("t-4-5", counted(2), reply("t-4-5", data))
+    opened.keep.save_answer("t-4-5", counted(2), reply("t-4-5", data))
     opened.close()
     after = Opened(directory)
     assert bits(after.state) == bits(counted(2))
@@ -258,11 +258,11 @@ def test_a_state_that_finds_no_room_leaves_no_earlier_one(
     system_calls.before(monkeypatch, "replace", finish_in_background)
     system_calls.fail(monkeypatch, "unlink", errno.EBUSY, in_background)  # so the earlier state stays
     opened = Opened(directory)
-    opened.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    opened.keep.answered("t-2-5", counted(1), reply("t-2-5"))
-    opened.keep.answered("t-3-5", counted(2), reply("t-3-5"), send)
+    opened.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    opened.keep.save_answer("t-2-5", counted(1), reply("t-2-5"))
+    opened.keep.save_answer("t-3-5", counted(2), reply("t-3-5"), send)
     opened.close()
-    with pytest.raises(saved_state.StateLost, match="could not be kept"):
+    with pytest.raises(saved_state.StateLostError, match="could not be kept"):
         saved_state.SavedState(killed, KEY).open()
 
 
@@ -271,7 +271,7 @@ def test_a_reply_that_is_written_again_is_not_tidied_away(
 ) -> None:
     """What a full disk left of it is to go; the thread that removes files is slow to do so."""
     opened = Opened(directory)
-    opened.keep.answered("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
+    opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
     (directory / "reply-2").write_bytes(b"torn")
     removes, has_written = threading.Event(), threading.Event()
 
@@ -281,9 +281,9 @@ def test_a_reply_that_is_written_again_is_not_tidied_away(
             has_written.wait(1)  # the writer may rather wait for this thread
 
     system_calls.before(monkeypatch, "unlink", delay_removal)
-    opened.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
+    opened.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
     assert removes.wait()
-    opened.keep.answered("t-3-5", counted(1), reply("t-3-5"))
+    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5"))
     has_written.set()
     opened.close()
     assert found_after(directory) == ["t-1-5", "t-2-5", "t-3-5"]
@@ -297,19 +297,19 @@ def test_a_reply_leaves_before_it_is_kept_only_where_the_state_stays(directory: 
     def send() -> None:
         listings.append(names(directory))
 
-    opened.keep.answered("t-1-5", counted(1), reply("t-1-5"), send)
+    opened.keep.save_answer("t-1-5", counted(1), reply("t-1-5"), send)
     assert listings == [["commit", "commit", "reply", "state"]]
-    opened.keep.confirmed(outbox.reply_id("t-1-5"))
+    opened.keep.on_confirmed(outbox.reply_id("t-1-5"))
 
     def confirm_at_once() -> None:
-        opened.keep.confirmed(outbox.reply_id("t-2-5"))
+        opened.keep.on_confirmed(outbox.reply_id("t-2-5"))
 
-    opened.keep.answered("t-2-5", counted(1), reply("t-2-5"), confirm_at_once)
+    opened.keep.save_answer("t-2-5", counted(1), reply("t-2-5"), confirm_at_once)
     opened.close()
     assert names(directory) == ["commit", "commit", "state"]
     after = Opened(directory)
     assert after.replies == {}
-    after.keep.answered("t-3-5", RecordDict({"c": ConfigRecord({"n": 2**70})}), reply("t-3-5"), send)
+    after.keep.save_answer("t-3-5", RecordDict({"c": ConfigRecord({"n": 2**70})}), reply("t-3-5"), send)
     assert len(listings) == 2
     after.close()
 
@@ -327,7 +327,7 @@ def test_a_reply_that_waits_is_made_durable(directory: Path) -> None:
             done.set()
 
     opened = Opened(directory, sync=sync)
-    opened.keep.answered("t-1-5", EMPTY, reply("t-1-5"))
+    opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"))
     assert done.wait()
     opened.close()
     assert names(directory) == ["commit", "reply"]
@@ -350,12 +350,12 @@ def test_damage_to_what_had_counted_is_said(directory: Path, tmp_path: Path) -> 
     """
     killed = tmp_path / "killed"
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"), lambda: shutil.copytree(directory, killed))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"), lambda: shutil.copytree(directory, killed))
     first.close()
     assert names(killed) == ["commit", "commit", "reply", "state"]
     for place, damaged in itertools.product((directory, killed), ("commit-2", "state-2", "reply-2")):
         for _ in spoiled(place / damaged):
-            with pytest.raises(saved_state.StateLost, match=f"{damaged} .*; check that disk"):
+            with pytest.raises(saved_state.StateLostError, match=f"{damaged} .*; check that disk"):
                 saved_state.SavedState(place, KEY).open()
     for place in (directory, killed):
         intact = Opened(place)
@@ -368,27 +368,27 @@ def test_damage_to_what_had_counted_is_said(directory: Path, tmp_path: Path) -> 
 def test_a_removed_file_that_had_counted_is_missed(directory: Path, removed: str) -> None:
     """What is left proves that there was a state."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.close()
     for name in ("commit-1", removed):
         (directory / name).unlink(missing_ok=True)
-    with pytest.raises(saved_state.StateLost, match="check that disk"):
+    with pytest.raises(saved_state.StateLostError, match="check that disk"):
         saved_state.SavedState(directory, KEY).open()
 
 
 def test_a_state_that_was_emptied_has_changed(directory: Path) -> None:
     """It is found empty, and a reply that it counts is missed as any other."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    first.keep.confirmed(outbox.reply_id("t-1-5"))
-    first.keep.answered("t-2-5", EMPTY, reply("t-2-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.on_confirmed(outbox.reply_id("t-1-5"))
+    first.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(EMPTY)
     assert list(second.replies) == ["t-2-5"]
     second.close()
     (directory / "reply-3").write_bytes(b"")
-    with pytest.raises(saved_state.StateLost):
+    with pytest.raises(saved_state.StateLostError):
         saved_state.SavedState(directory, KEY).open()
 
 
@@ -402,9 +402,9 @@ def lose_power(_: int) -> None:
 def test_what_power_may_tear_costs_work_only(directory: Path, tmp_path: Path, state: RecordDict) -> None:
     """Commit and reply of an answer that left the state as it was: it is made again from the same one."""
     first = Opened(directory, sync=lose_power)
-    first.keep.answered("t-1-5", state, reply("t-1-5"))
-    first.keep.confirmed(outbox.reply_id("t-1-5"))
-    first.keep.answered("t-2-5", state, reply("t-2-5"))
+    first.keep.save_answer("t-1-5", state, reply("t-1-5"))
+    first.keep.on_confirmed(outbox.reply_id("t-1-5"))
+    first.keep.save_answer("t-2-5", state, reply("t-2-5"))
     first.close()
     place = tmp_path / "torn"
     for torn in ("commit-3", "reply-3"):
@@ -415,7 +415,7 @@ def test_what_power_may_tear_costs_work_only(directory: Path, tmp_path: Path, st
             assert [line["event"] for line in logged] == ["kept work not readable"]
             assert bits(reopened.state) == bits(state)
             assert not reopened.keep.was_answered("t-2-5")
-            reopened.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+            reopened.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
             reopened.close()
             after = Opened(place)
             assert bits(after.state) == bits(counted(2))
@@ -428,7 +428,7 @@ def test_what_was_being_written_counts_as_absent(directory: Path) -> None:
     them.
     """
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.close()
     for torn in ("state-3", "reply-3", "new-3"):
         (directory / torn).write_bytes(b"HANSE")
@@ -442,14 +442,14 @@ def test_what_was_being_written_counts_as_absent(directory: Path) -> None:
 def test_another_trainings_key_opens_nothing(directory: Path) -> None:
     """Replies that were kept under another key count as absent, and go; a state is said to be lost."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", EMPTY, reply("t-1-5"))
+    first.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"))
     first.close()
     second = Opened(directory, key=bytes(32))
     assert bits(second.state) == bits(EMPTY)
     assert second.replies == {}
-    second.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    second.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     second.close()
-    with pytest.raises(saved_state.StateLost, match="another key's"):
+    with pytest.raises(saved_state.StateLostError, match="another key's"):
         saved_state.SavedState(directory, KEY).open()
     with pytest.raises(ValueError, match="31 bytes, want 32"):
         saved_state.SavedState(directory, bytes(31))
@@ -459,7 +459,7 @@ def test_nothing_of_it_can_be_read_without_the_key(directory: Path) -> None:
     """Neither state nor update, nor the names of messages; and the files are the user's alone."""
     opened = Opened(directory)
     state = RecordDict({"c": ConfigRecord({"patient": "a very private remark"})})
-    opened.keep.answered("t-1-5", state, reply("t-1-5", b"weights that tell too much" * 9))
+    opened.keep.save_answer("t-1-5", state, reply("t-1-5", b"weights that tell too much" * 9))
     opened.close()
     for path in directory.iterdir():
         data = path.read_bytes()
@@ -483,7 +483,7 @@ def test_killed_at_any_step_the_answer_is_there_or_not(directory: Path, tmp_path
     for number in (1, 2):
         opened = Opened(directory, sync=sync)
         pictures.clear()
-        opened.keep.answered(f"t-{number}-5", counted(number), reply(f"t-{number}-5"))
+        opened.keep.save_answer(f"t-{number}-5", counted(number), reply(f"t-{number}-5"))
         opened.close()
         for picture in pictures:
             after = Opened(picture)
@@ -509,13 +509,13 @@ def test_a_full_disk_costs_no_correctness_while_the_client_lives(directory: Path
     """A state that could not be kept is said to be lost, at each start, and no older one takes its place."""
     disk = Disk()
     first = Opened(directory, sync=disk.sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     disk.full = True
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
-    first.keep.answered("t-3-5", counted(3), reply("t-3-5"))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
+    first.keep.save_answer("t-3-5", counted(3), reply("t-3-5"))
     first.close()
     for _ in range(2):
-        with pytest.raises(saved_state.StateLost, match="make room there"):
+        with pytest.raises(saved_state.StateLostError, match="make room there"):
             saved_state.SavedState(directory, KEY).open()
 
 
@@ -523,12 +523,12 @@ def test_what_was_overtaken_does_not_count_again(directory: Path, tmp_path: Path
     """The client is killed before the thread beside it has removed the commit that it began with."""
     disk = Disk()
     first = Opened(directory, sync=disk.sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     disk.full = True
     killed = tmp_path / "killed"
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"), lambda: shutil.copytree(directory, killed))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"), lambda: shutil.copytree(directory, killed))
     first.close()
-    with pytest.raises(saved_state.StateLost):
+    with pytest.raises(saved_state.StateLostError):
         saved_state.SavedState(killed, KEY).open()
 
 
@@ -536,11 +536,11 @@ def test_room_again_makes_up_for_a_full_disk(directory: Path) -> None:
     """The next reply is saved completely, and the next process finds no sign of the full disk."""
     disk = Disk()
     first = Opened(directory, sync=disk.sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     disk.full = True
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
     disk.full = False
-    first.keep.answered("t-3-5", counted(2), reply("t-3-5"))
+    first.keep.save_answer("t-3-5", counted(2), reply("t-3-5"))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(counted(2))
@@ -552,11 +552,11 @@ def test_room_again_makes_up_for_a_full_disk(directory: Path) -> None:
 def test_a_reply_without_room_goes_out_all_the_same(directory: Path) -> None:
     """Its state is the one on disk, so nothing but work can be lost; the kernel says: no room."""
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
     resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, before[1]))
     try:
-        first.keep.answered("t-2-5", counted(1), reply("t-2-5", os.urandom(2_000_000)))
+        first.keep.save_answer("t-2-5", counted(1), reply("t-2-5", os.urandom(2_000_000)))
     finally:
         resource.setrlimit(resource.RLIMIT_FSIZE, before)
     first.close()
@@ -572,10 +572,10 @@ def test_a_state_that_cannot_be_written_down_is_said_to_be_lost(directory: Path)
     an older state.
     """
     first = Opened(directory)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    first.keep.answered("t-2-5", RecordDict({"c": ConfigRecord({"n": 2**70})}), reply("t-2-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-2-5", RecordDict({"c": ConfigRecord({"n": 2**70})}), reply("t-2-5"))
     first.close()
-    with pytest.raises(saved_state.StateLost):
+    with pytest.raises(saved_state.StateLostError):
         saved_state.SavedState(directory, KEY).open()
 
 
@@ -586,7 +586,7 @@ def test_a_large_reply_is_held_once(directory: Path) -> None:
     length = large_reply.total_bytes()
     tracemalloc.start()
     try:
-        first.keep.answered("t-1-5", EMPTY, large_reply)
+        first.keep.save_answer("t-1-5", EMPTY, large_reply)
         _, peak = tracemalloc.get_traced_memory()
         assert peak < 8 * encrypted_files.CHUNK_BYTES
         first.close()
@@ -605,7 +605,7 @@ def test_a_history_is_told_from_another(directory: Path) -> None:
     """Message ids with another prefix belong to an aggregator that started from the beginning."""
     first = Opened(directory)
     assert first.keep.continues("t-1-5")
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.close()
     second = Opened(directory)
     assert second.keep.continues("t-2-5")
@@ -617,9 +617,9 @@ def test_a_history_is_told_from_another(directory: Path) -> None:
 def test_an_equal_state_of_another_history_is_written(directory: Path, took_seconds: float) -> None:
     """The app starts from the beginning and reaches the same state. The next process continues from it."""
     first = Opened(directory, sync=lose_power)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    first.keep.answered("u-1-5", counted(1), reply("u-1-5"), took_seconds=took_seconds)
-    first.keep.confirmed(outbox.reply_id("u-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("u-1-5", counted(1), reply("u-1-5"), took_seconds=took_seconds)
+    first.keep.on_confirmed(outbox.reply_id("u-1-5"))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(counted(1))
@@ -631,9 +631,9 @@ def test_a_history_goes_on_where_its_first_answer_is_not_kept(directory: Path) -
     """This happens on a full disk. Otherwise the app would lose the state that it has just reached."""
     disk = Disk()
     first = Opened(directory, sync=disk.sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     disk.full = True
-    first.keep.answered("u-1-5", counted(2), reply("u-1-5"))
+    first.keep.save_answer("u-1-5", counted(2), reply("u-1-5"))
     assert first.keep.continues("u-2-5")
     first.close()
 
@@ -648,7 +648,7 @@ def test_a_disk_that_fails_at_the_first_sync_keeps_nobody_from_training(director
 
     first = Opened(directory, sync=sync)
     failing[0] = False
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.close()
     failing[0] = True
     with pytest.raises(OSError, match="Input/output"):
@@ -672,10 +672,10 @@ def test_a_lost_state_is_said_to_be_lost_after_a_loss_of_power_too(directory: Pa
         listings.append(names(directory))
 
     first = Opened(directory, sync=sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     full[0] = True
     sent: list[list[str]] = []
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"), lambda: sent.append(listings[-1]))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"), lambda: sent.append(listings[-1]))
     first.close()
     assert "lost" in sent[0] and "commit" not in sent[0]
 
@@ -685,7 +685,7 @@ def test_a_quick_reply_with_noise_is_saved_before_it_is_sent(directory: Path, tm
         shutil.copytree(directory, tmp_path / "at-sending")
 
     client = Opened(directory)
-    client.keep.answered("m-1", EMPTY, reply("m-1"), send, took_seconds=0.0, has_noise=True)
+    client.keep.save_answer("m-1", EMPTY, reply("m-1"), send, took_seconds=0.0, has_noise=True)
     client.close()
     assert found_after(tmp_path / "at-sending") == ["m-1"]
 
@@ -697,8 +697,8 @@ def test_no_older_commit_counts_while_a_state_is_marked_as_lost(
     monkeypatch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)
     disk, killed = Disk(), list[Path]()
     first = Opened(directory, sync=disk.sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
 
     def kill(*_: object) -> None:
         if "lost" in names(directory):
@@ -707,10 +707,10 @@ def test_no_older_commit_counts_while_a_state_is_marked_as_lost(
     disk.full = True
     with monkeypatch.context() as patch:
         system_calls.before(patch, "unlink", kill)
-        first.keep.answered("t-3-5", counted(3), reply("t-3-5"), kill)
+        first.keep.save_answer("t-3-5", counted(3), reply("t-3-5"), kill)
     first.close()
     for image in killed:
-        with pytest.raises(saved_state.StateLost, match="make room there"):
+        with pytest.raises(saved_state.StateLostError, match="make room there"):
             saved_state.SavedState(image, KEY).open()
     assert killed
 
@@ -722,13 +722,13 @@ def test_a_state_that_is_being_written_is_not_removed(directory: Path) -> None:
     def sync(_: int) -> None:
         if is_writing.is_set() and not in_background():
             is_writing.clear()
-            first.keep.confirmed(outbox.reply_id("t-1-5"))
+            first.keep.on_confirmed(outbox.reply_id("t-1-5"))
             waiting.until(lambda: "reply" not in names(directory))
 
     first = Opened(directory, sync=sync)
-    first.keep.answered("t-1-5", counted(1), reply("t-1-5"))
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     is_writing.set()
-    first.keep.answered("t-2-5", counted(2), reply("t-2-5"))
+    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
     first.close()
     second = Opened(directory)
     second.close()

@@ -70,7 +70,7 @@ def outlets(tmp_path: pathlib.Path, **fields: object) -> list[egress.Egress]:
         assignment = assignments.Assignment(name, "lab", name, "rows", "", "tiny:app", "", "hub", "{}")
         request = decision.Request("hub", "north", "lab", name, "rows", "", "", declared_examples=20)
         allowed = combining.decide(request, [owners], now)
-        route = gate.route_of("hub", assignment, allowed, offers.Offer("rows", 20))
+        route = gate.build_route("hub", assignment, allowed, offers.Offer("rows", 20))
         limited.append(egress.Egress("north", route, counts, holds.HoldFile(tmp_path, route), lambda: now))
     return limited
 

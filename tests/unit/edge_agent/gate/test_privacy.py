@@ -417,7 +417,7 @@ def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
 
 
 def test_a_training_keeps_its_division_and_its_data_set(edge):
-    directory = routes.locate_state(edge.state, client_workloads.name_of("a", "a"))
+    directory = routes.locate_state(edge.state, client_workloads.make_name("a", "a"))
     pinning.write(directory, pinning.Pin(settings=pinning.settings_of(protection())))
     assert edge.decide("a", protection(epsilon="5", copiesAtOnce=1)).privacy
     for changed in (None, protection(parts=5), protection(recordKey="id"), protection("other")):

@@ -104,6 +104,6 @@ def test_a_training_never_changes_between_trainer_and_copies(tmp_path, first, la
         return admission.Admission(tmp_path, {}).restrict(assignment, REQUEST, allowed, protection(), ())
 
     pin = pinning.Pin(settings=pinning.settings_of(admitted(first).privacy))
-    pinning.write(routes.locate_state(tmp_path, client_workloads.name_of("uid", "study")), pin)
+    pinning.write(routes.locate_state(tmp_path, client_workloads.make_name("uid", "study")), pin)
     assert isinstance(admitted(first), decision.Allowed)
     assert "start another training" in admitted(later).message

@@ -84,7 +84,7 @@ def evaluating(service: str = "risk", training: str = "study", version: str = "1
 )
 def test_each_value_of_the_hub_has_a_limit(make: Callable[[int], dict], most: int) -> None:
     assignments.check(dataclasses.replace(ASSIGNMENT, **make(most)))
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.check(dataclasses.replace(ASSIGNMENT, **make(most + 1)))
 
 
@@ -105,7 +105,7 @@ def test_each_value_of_the_hub_has_a_limit(make: Callable[[int], dict], most: in
     ],
 )
 def test_a_note_of_an_earlier_agent_is_checked_like_a_message(fields: dict) -> None:
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.from_text(assignments.to_text("hub", dataclasses.replace(ASSIGNMENT, **fields)))
 
 
@@ -124,7 +124,7 @@ def test_a_field_without_a_check_is_impossible() -> None:
 
 @pytest.mark.parametrize("field", ["rounds", "failed"])
 def test_the_check_of_a_number_or_a_flag_admits_no_text(field: str) -> None:
-    with pytest.raises(assignments.InvalidAssignment, match=field):
+    with pytest.raises(assignments.InvalidAssignmentError, match=field):
         assignments.check(dataclasses.replace(ASSIGNMENT, **{field: "../1"}))
 
 

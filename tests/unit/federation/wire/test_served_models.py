@@ -73,5 +73,5 @@ def test_an_assignment_says_what_it_evaluates() -> None:
     assert assignments.from_text(assignments.to_text("hub", assignment)) == ("hub", assignment)
     assert assignment.training == "cardiology/hospitals"
     bad = dataclasses.replace(assignment, evaluates=dataclasses.replace(evaluated, version="../.."))
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.from_wire(assignments.to_wire(bad))

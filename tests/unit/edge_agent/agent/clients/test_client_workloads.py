@@ -33,14 +33,14 @@ KEY = b"k" * client_workloads.STATE_KEY_BYTES
 
 
 def make(assignment: assignments.Assignment = ASSIGNMENT) -> interface.Workload:
-    return client_workloads.process(
+    return client_workloads.build_process(
         assignment,
         decision.Allowed("rule", {"memory": "2Gi"}),
         cluster="budapest",
         paths=PLACES,
         node_config={"data-path": "/srv"},
         state_key=KEY,
-        way_out=client_workloads.Upstream("127.0.0.1:8444", "gate"),
+        upstream=client_workloads.Upstream("127.0.0.1:8444", "gate"),
         python="/usr/bin/python3",
         log_level="INFO",
     )
@@ -72,12 +72,12 @@ def test_a_run_config_with_other_than_scalars_is_refused() -> None:
 @hypothesis.given(st.text(max_size=80), st.text(max_size=300))
 def test_law_every_uid_and_name_make_a_valid_name(uid: str, name: str) -> None:
     """Names come from the hub and become files here."""
-    interface.Workload(name=client_workloads.name_of(uid, name), argv=("x",), directory=pathlib.Path("/x"))
+    interface.Workload(name=client_workloads.make_name(uid, name), argv=("x",), directory=pathlib.Path("/x"))
 
 
 def test_two_trainings_of_one_name_have_two_workloads() -> None:
     """A training that is deleted and created again has another uid."""
-    assert client_workloads.name_of("u1", "hospitals") != client_workloads.name_of("u2", "hospitals")
+    assert client_workloads.make_name("u1", "hospitals") != client_workloads.make_name("u2", "hospitals")
 
 
 def test_an_assignment_comes_whole_from_the_wire() -> None:
@@ -109,7 +109,7 @@ def test_a_broken_assignment_is_refused(changes: dict) -> None:
     """Named before anything is made of it; a digest becomes a path here."""
     good = {"uid": "u", "namespace": "n", "name": "t", "dataset": "d", "app_digest": DIGEST}
     message = hanse_pb2.Assignment(app=hanse_pb2.AppSource(bundle=True), **{**good, **changes})
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.from_wire(message)
 
 
@@ -139,7 +139,7 @@ def test_a_note_of_an_assignment_reads_back_whole() -> None:
 @pytest.mark.parametrize("text", ["", "{}", "[1]", '{"hub": "h", "assignment": {"uid": "u"}}'])
 def test_a_note_that_is_none_is_refused(text: str) -> None:
     """Such a client is ended, not guessed at."""
-    with pytest.raises(assignments.InvalidAssignment):
+    with pytest.raises(assignments.InvalidAssignmentError):
         assignments.from_text(text)
 
 

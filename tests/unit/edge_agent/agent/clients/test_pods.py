@@ -134,28 +134,28 @@ def test_what_it_may_use(case: str) -> None:
     """As Kubernetes takes it."""
     requests, limits, allowed, want = RESOURCES[case]
     assignment = dataclasses.replace(ASSIGNMENT, requests=requests, limits=limits)
-    assert client_workloads.resources(assignment, decision.Allowed("r", allowed)) == interface.Resources(
-        requests, want
-    )
+    assert client_workloads.compute_resources(
+        assignment, decision.Allowed("r", allowed)
+    ) == interface.Resources(requests, want)
 
 
 def test_data_that_no_pod_can_mount_start_no_client() -> None:
     """The sentence is the data set's."""
     lost = dataclasses.replace(OFFER, mount=None, unavailable="data set heart is elsewhere")
     with pytest.raises(offers.DatasetUnavailable, match="is elsewhere"):
-        client_workloads.pod("h", ASSIGNMENT, decision.Allowed("r"), lost, BROUGHT, SETTINGS)
+        client_workloads.build_pod("h", ASSIGNMENT, decision.Allowed("r"), lost, BROUGHT, SETTINGS)
 
 
 def test_what_must_be_closed_to_a_client() -> None:
     """The API server and the name servers, where the agent's pod knows them; nothing outside a pod."""
     inside = {"KUBERNETES_SERVICE_HOST": "10.96.0.1", "KUBERNETES_SERVICE_PORT": "443"}
     conf = "search x\nnameserver 10.96.0.10\nnameserver fd00::a\noptions ndots:5\n"
-    assert client_workloads.closed_addresses(inside, conf) == (
+    assert client_workloads.list_closed_addresses(inside, conf) == (
         "10.96.0.1:443",
         "10.96.0.10:53",
         "[fd00::a]:53",
     )
-    assert client_workloads.closed_addresses({}, conf) == ()
+    assert client_workloads.list_closed_addresses({}, conf) == ()
 
 
 def test_a_client_cannot_fill_its_nodes_disk() -> None:
@@ -168,7 +168,7 @@ def test_state_lies_on_the_claim_that_was_made_for_it() -> None:
     """What the client keeps is below it, and outlives the pod."""
     claim = {"persistentVolumeClaim": {"claimName": "client-a-state"}}
     brought = dataclasses.replace(BROUGHT, state=claim)
-    workload = client_workloads.pod("h", ASSIGNMENT, decision.Allowed("r"), OFFER, brought, SETTINGS)
+    workload = client_workloads.build_pod("h", ASSIGNMENT, decision.Allowed("r"), OFFER, brought, SETTINGS)
     (mount,) = [mount for mount in workload.pod.mounts if mount.source == claim]
     read = client_config.ClientConfig.model_validate_json(workload.files["config.json"])
     assert (mount.path, mount.read_only) == (pathlib.PurePosixPath(read.state_directory), False)
@@ -186,7 +186,7 @@ def test_a_long_run_config_fits_into_the_note_for_the_next_agent() -> None:
     annotations = workload.pod.annotations
     assert sum(len(key) + len(text.encode()) for key, text in annotations.items()) < 256 * 1024
     hub, noted = assignments.from_text(annotations[client_workloads.ASSIGNMENT_ANNOTATION])
-    assert (hub, client_workloads.completed(noted, workload.files["config.json"])) == (
+    assert (hub, client_workloads.restore_run_config(noted, workload.files["config.json"])) == (
         "hub.example",
         assignment,
     )
