@@ -325,3 +325,17 @@ def test_a_retry_before_the_first_message_leaves_no_damage(hub: Aggregators) -> 
     hub.restart()
     hub.restart()
     assert hub.journal.recovered == [(entries.Resumed(at_unix=0), 2)]
+
+
+def test_a_retried_message_has_the_number_of_the_failed_one_and_its_state_counts(hub: Aggregators) -> None:
+    failed = hub.train("")
+    hub.journal.append(
+        entries.Received(message_id=failed, node=NODE, verdict=entries.FailedReply(code=2, reason="no"))
+    )
+    hub.restart()
+    hub.journal.reopen(1)
+    hub.restart()
+    retried = hub.journal.recovered[0][0].messages[0].message_id
+    assert retried != failed
+    hub.reply(retried, failed, retried)
+    assert hub.reply(hub.send(), retried, retried) == []

@@ -20,6 +20,7 @@ from federation.policy import aggregators, members
 from federation.runtime import interface
 from federation.trust import directory
 from federation.wire import assignments
+from tests.fakes import power, system_calls
 
 DIGEST = f"sha256:{'5c' * 32}"
 ASSIGNMENT = assignments.Assignment(
@@ -216,3 +217,30 @@ def test_an_approval_counts_on_and_is_never_reset(tmp_path: pathlib.Path) -> Non
     (tmp_path / "approvals" / "a").write_text("")
     with pytest.raises(OSError, match="damaged"):
         approval_counts.count_message(tmp_path, "a", 1)
+
+
+def test_a_power_failure_gives_an_approval_no_message_back(tmp_path: pathlib.Path, monkeypatch) -> None:
+    disk = power.Disk(tmp_path)
+    disk.intercept_syncs(monkeypatch)
+    disk.acknowledge(approval_counts.count_message(disk.root, "a", 5))
+    monkeypatch.undo()
+    images = {image for image, acknowledged in disk.images if acknowledged}
+    assert {approval_counts.count_message(image, "a", 1) for image in images} == {6}
+
+
+def test_an_unchanged_route_is_not_closed_for_a_moment(gate: gate_access.GateAccess, monkeypatch) -> None:
+    """The gate would cut its client off."""
+    gate.publish([route(gate)])
+    removed = []
+    system_calls.before(monkeypatch, "unlink", removed.append)
+    gate.publish([route(gate)])
+    assert not removed
+
+
+def test_the_data_that_0_7_0_has_recorded_have_not_changed(gate: gate_access.GateAccess) -> None:
+    state = routes.locate_state(gate.state_directory, NAME)
+    state.mkdir(parents=True)
+    (state / "data-revision.json").write_text('{"number": 2, "digest": "ec1d082904449682645fc857a7a3dadc"}')
+    source = {"persistentVolumeClaim": {"readOnly": True, "claimName": "rows"}}
+    offer = offers.Offer("rows", mount=interface.Mount(pathlib.PurePosixPath("/data"), source))
+    assert gate.revisions.follow(ASSIGNMENT, offer).number == 2

@@ -183,3 +183,18 @@ def test_a_power_failure_leaves_a_whole_model_or_none(
         if acknowledged or model_store.list_rounds(store(image)):
             assert model_store.read(f"{store(image)}/1", model_store.MODEL) == b"weights"
             assert model_store.read(f"{store(image)}/1", model_store.CARD) == b"{}"
+
+
+def test_a_leftover_that_cannot_be_removed_costs_no_model(tmp_path: pathlib.Path, monkeypatch) -> None:
+    """On NFS, the open files of a process on a lost node keep its directory."""
+    (tmp_path / "cardiology/hospitals/.1.0.new").mkdir(parents=True)
+    system_calls.fail(monkeypatch, "rmdir", errno.EBUSY)
+    save(store(tmp_path), 1)
+    assert model_store.list_rounds(store(tmp_path)) == [1]
+
+
+def test_a_failed_clean_up_does_not_hide_a_full_disk(tmp_path: pathlib.Path, monkeypatch) -> None:
+    system_calls.fail(monkeypatch, "rename", errno.ENOSPC)
+    system_calls.fail(monkeypatch, "rmdir", errno.EBUSY)
+    with pytest.raises(OSError, match="No space"):
+        save(store(tmp_path), 1)

@@ -8,8 +8,9 @@ import pathlib
 import pytest
 
 from edge_agent.agent.clients import client_workloads, state_directories
+from federation.system import durable
 from federation.wire import assignments
-from tests.fakes import system_calls
+from tests.fakes import power, system_calls
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}")
 
@@ -79,3 +80,21 @@ def test_no_client_starts_while_the_state_of_another_cannot_be_removed(
     system_calls.fail(monkeypatch, "unlink", errno.EBUSY, lambda path, *_: str(path).endswith("saved"))
     with pytest.raises(OSError, match="cannot be removed"):
         start(tmp_path, dataset="other")
+
+
+def test_the_owner_that_0_7_0_has_recorded_keeps_its_state(tmp_path: pathlib.Path) -> None:
+    start(tmp_path)
+    owner = {"hanse.dev/dataset": "rows", "hanse.dev/code": "b281242f76b81b07a98e190f7d56c742122102b5"}
+    (client_workloads.AgentPaths(tmp_path).client(ASSIGNMENT) / "owner.json").write_text(json.dumps(owner))
+    assert start(tmp_path)
+
+
+def test_a_power_failure_does_not_damage_the_owners_record(tmp_path: pathlib.Path, monkeypatch) -> None:
+    disk = power.Disk(tmp_path)
+    disk.intercept_syncs(monkeypatch)
+    paths = client_workloads.AgentPaths(disk.root)
+    durable.make_directory(paths.client(ASSIGNMENT))
+    state_directories.provide(paths, ASSIGNMENT, is_synced=True)
+    disk.acknowledge(1)
+    records = [next(image.rglob("owner.json")) for image, acknowledged in disk.images if acknowledged]
+    assert {json.loads(record.read_text())["hanse.dev/dataset"] for record in records} == {"rows"}
