@@ -90,6 +90,7 @@ nav:
       - stability.md
       - changelog.md
   - Details:
+      - reference/details/alerts.md
       - reference/details/app-imports.md
       - reference/details/attestation.md
       - reference/details/audit-log.md

@@ -28,6 +28,9 @@ COORDINATOR: Final = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/comp
 
 # ---- alerts ------------------------------------------------------------------------------------------------
 
+RUNBOOKS: Final = "docs/reference/details/alerts.md"
+"""A path in the repository, because the manual has no public address."""
+
 _RUNS: Final = f'and on (training) ({metrics.TRAINING_PHASE.name}{{phase="Running"}} == 1)'
 _EVALUATED: Final = f'{metrics.MODEL_LOSS.name}{{phase=~"Evaluate|ServerEvaluate"}}'
 _AT_CLUSTER: Final = f'{metrics.CLUSTER_MODEL_LOSS.name}{{phase="Evaluate"}}'
@@ -86,7 +89,7 @@ ALERTS: Final = (
         f'{metrics.TRAINING_PHASE.name}{{phase="Failed"}} == 1',
         "0m",
         "warning",
-        "{{ $labels.training }} failed; `hanse trainings describe` shows why. Delete it to end this alert.",
+        "{{ $labels.training }} failed; `hanse trainings describe` shows why, and how to retry it.",
     ),
     Alert(
         "HanseTrainingBlocked",
@@ -108,7 +111,7 @@ ALERTS: Final = (
         f"max_over_time({metrics.CLAIM_SIZE_BYTES.name}[1h]) < 0.1",
         "0m",
         "warning",
-        "Less than a tenth of claim {{ $labels.team }}/{{ $labels.claim }} was free in the last hour. "
+        "Less than a tenth of PVC {{ $labels.team }}/{{ $labels.claim }} was free in the last hour. "
         "Enlarge it, or see `hanse models list --stored`.",
     ),
     Alert(
@@ -185,7 +188,10 @@ def rules() -> dict[str, Any]:
                         "expr": alert.expression,
                         "for": alert.lasts,
                         "labels": {"severity": alert.severity},
-                        "annotations": {"summary": alert.summary},
+                        "annotations": {
+                            "summary": alert.summary,
+                            "runbook": f"{RUNBOOKS}#{alert.name.lower()}",
+                        },
                     }
                     for alert in ALERTS
                 ],

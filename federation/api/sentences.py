@@ -48,6 +48,15 @@ def listed(names: Sequence[str], most: int = 8) -> str:
     return ", ".join(names[:most]) + (f" and {len(names) - most} more" if len(names) > most else "")
 
 
+def format_pair(first: float, second: float) -> tuple[str, str]:
+    """Return two metrics that a sentence compares: with four digits, or as many as tell them apart."""
+    for digits in range(4, 18):
+        texts = f"{first:.{digits}g}", f"{second:.{digits}g}"
+        if texts[0] != texts[1] or first == second:
+            break
+    return texts
+
+
 def number(value: float | None) -> str:
     """Return a metric for people: `0.812`, `0.00142`, `12.35`, `1235`, `1.23e+35`; a dash for None.
 

@@ -33,10 +33,11 @@ def of_pods(deployment: Mapping[str, Any], minimum: int, model_name: str, fault:
     updated, available = status.get("updatedReplicas") or 0, status.get("availableReplicas") or 0
     is_current = (status.get("observedGeneration") or 0) >= metadata.get("generation", 0)
     is_rolled_out = is_current and updated >= minimum and (status.get("replicas") or 0) == updated
+    pods_answer = "pod answers" if available == 1 else "pods answer"
     if is_rolled_out and available >= minimum:
-        text = f"{available} pods answer with {model_name}."
+        text = f"{available} {pods_answer} with {model_name}."
         return State(Progress.READY, Reason.SERVING, text)
-    older_note = f" {available} older pods answer meanwhile." if available else ""
+    older_note = f" {available} older {pods_answer} meanwhile." if available else ""
     is_late = is_current and conditions.get(status, "Progressing")["status"] == "False"
     refusal = conditions.get(status, "ReplicaFailure")
     if not fault and refusal["status"] == "True":

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from coordinator.operator.planning import prerequisites
-from federation.api import conditions, metric_directions, reasons, server_pods, service, training
+from federation.api import conditions, metric_directions, reasons, sentences, server_pods, service, training
 from federation.models import training_status
 from federation.models.training_view import Training
 
@@ -173,7 +173,8 @@ def why_worse(
     else:
         if rollout.allows(new, old):
             return ""
-        why = f"its {name} is {new}, and that of version {before.version} is {old}"
+        new_text, old_text = sentences.format_pair(float(new), float(old))
+        why = f"its {name} is {new_text}, and that of version {before.version} is {old_text}"
     return (
         f"Version {newest.version} of {newest.training} does not take over: {why}. Name it in "
         "spec.model.version to serve it nevertheless."

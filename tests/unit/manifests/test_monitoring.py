@@ -197,3 +197,12 @@ def test_each_alert_fires_and_stays_silent(alert: str, tmp_path: pathlib.Path) -
 
 def test_the_alerts_of_an_edge_name_its_metrics() -> None:
     assert set(re.findall(r"\bhanse_\w+", EDGE_RULES)) <= {metric.name for metric in owner_metrics.ALL}
+
+
+@pytest.mark.parametrize("directory", ["monitoring", "edge-monitoring"])
+def test_each_alert_links_its_runbook(directory: str) -> None:
+    (group,) = fast_yaml.load((bundled.MANIFESTS / directory / "rules.yaml").read_text())["spec"]["groups"]
+    for rule in group["rules"]:
+        page, anchor = rule["annotations"]["runbook"].split("#")
+        assert anchor == rule["alert"].lower()
+        assert f"### {rule['alert']}\n" in (bundled.MANIFESTS.parent / page).read_text("utf-8")

@@ -24,3 +24,9 @@ from federation.api import sentences
 def test_an_error_becomes_a_sentence(text: str, want: str) -> None:
     """With a capital and a full stop, so that another sentence may follow; names stay as they are."""
     assert sentences.of_error(text) == want
+
+
+def test_compared_metrics_have_only_the_digits_that_tell_them_apart() -> None:
+    assert sentences.format_pair(0.7065217391304348, 0.8152173913043478) == ("0.7065", "0.8152")
+    assert sentences.format_pair(0.81521739, 0.81524) == ("0.81522", "0.81524")
+    assert sentences.format_pair(1 / 3, 1 / 3) == ("0.3333", "0.3333")
