@@ -27,7 +27,7 @@ CLUSTERS ?=
 # One part of test-all or release-check, such as labs. .github/workflows/weekly.yaml and docs/contribute/testing.md list them.
 PART ?=
 SEQUENCES ?= 2000
-FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback)
+FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback tests/scenarios)
 
 help:  ## list the targets
 	@echo "Hanse trains one model over data that stays in many Kubernetes clusters. Start with:  make simulate"
@@ -81,10 +81,10 @@ release-check:  ## check this commit for a release; a second call repeats what h
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
 	@$(BIN)/python -m tools.release_check --registry '$(REGISTRY)' --part '$(PART)'
 
-test-fast:  ## run the unit, contract, golden and loopback tests, without the slow ones
+test-fast:  ## run the unit, contract, golden, loopback and scenario tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev
 	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not machine and not full" $(ARGS) $(FAST)
-	@echo "Skipped: the tests that start processes or take long. To include them: make test test-slow"
+	@echo "Skipped: the other tests that start processes or take long. To include them: make test test-slow"
 
 test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models

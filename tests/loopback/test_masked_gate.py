@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import pathlib
 import shutil
 from collections.abc import AsyncIterator
@@ -114,6 +115,28 @@ async def test_a_restarted_gate_does_not_use_its_masks_again(edge: fakes.Filtere
     await step(edge, 4, messages.Introduce())
     again = await answer_to(edge, train("a-5", view))
     assert again.HasField("error")
+
+
+async def test_a_gate_uses_the_names_that_other_versions_know(edge: fakes.FilteredEdge) -> None:
+    header = pb.MessageHeader(message_id="a-1", message_type="query.hanse_masks", has_content=True)
+    header.records.add(name="hanse.masks").config.entries.add(
+        name="json"
+    ).value.text = '{"step": "Introduce"}'
+    (record,) = (await answer_to(edge, codec.OutgoingMessage(header, {}))).records
+    identity, capability = record.config.entries
+    assert (record.name, identity.name, capability.name, capability.value.integer) == (
+        "hanse.masks",
+        "json",
+        "ability",
+        2,
+    )
+    assert list(json.loads(identity.value.text)) == ["gate_key", "sealing_key", "terms", "signature"]
+
+
+async def test_a_gate_that_has_lost_its_memory_has_a_new_sealing_key(edge: fakes.FilteredEdge) -> None:
+    before = messages.text_in(await step(edge, 1, messages.Introduce()))
+    (routes.locate_state(edge.state, fakes.NAME) / "masks.json").unlink()
+    assert messages.text_in(await step(edge, 2, messages.Introduce())) != before
 
 
 async def test_two_gates_with_equal_state_choose_different_secrets(edge: fakes.FilteredEdge) -> None:

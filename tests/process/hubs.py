@@ -147,10 +147,11 @@ async def of_scenario(place: Path, scenario: Path, **hub_settings: Any) -> Async
     """Run the files of a simulation, whose app has its signals in `place`."""
     logs, signals = place / "logs", place / "signals"
     logs.mkdir()
+    manifest = scenario / "training.yaml"
     invited = {edge.name: token(edge.name) for edge in sorted((scenario / "edges").iterdir())}
     settings = config.CoordinatorConfig(
         state_directory=place / "state",
-        resources=(scenario / "training.yaml",),
+        resources=(manifest,) if manifest.exists() else (),
         join_tokens=tuple(record for _, record in invited.values()),
         link_grace_seconds=patient.DAY_SECONDS,
         start_grace_seconds=patient.DAY_SECONDS,
@@ -198,6 +199,7 @@ async def start_agent(
                 "trust_domain": endpoints.trust_domain,
                 "resource_directory": str(resources),
                 "state_directory": str(place / f"{edge}-state"),
+                "stop_grace_seconds": 1,
             }
         )
     )

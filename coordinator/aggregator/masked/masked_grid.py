@@ -147,7 +147,7 @@ class MaskedGrid(grid.HanseGrid):
 
     def _phase(self, messages: Iterable[Message]) -> grid.Phase | None:
         phase = super()._phase(messages)
-        if not self._one_round.locked():
+        if not self._one_round.locked():  # the app has accepted the last replies
             self._attempt = None
         if phase is not None and phase.sent[0][0].has_content():
             self.check_result(dict(phase.sent[0][0].content))

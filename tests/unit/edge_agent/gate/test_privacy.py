@@ -138,6 +138,15 @@ def test_no_change_is_longer_than_the_clipping_norm_after_rounding():
     assert not any(integer_grid.clip(np.array([1.0, value]), 0.1).any() for value in (math.nan, math.inf))
 
 
+async def test_two_gates_with_equal_state_add_different_noise(tmp_path):
+    updates = set()
+    for _ in range(2):
+        answer = PrivateEdge(tmp_path / "gate").training()
+        updates.add(values(await answer("m")).tobytes())
+        shutil.rmtree(tmp_path / "gate")
+    assert len(updates) == 2
+
+
 def test_noise_is_gaussian_and_belongs_to_one_secret_message_and_sum():
     zeros = np.zeros(100_000, np.int64)
     noise = mechanism.add_noise(zeros, 1e5, b"secret", b"m")
