@@ -61,11 +61,8 @@ def assert_private(state_directory: Path) -> None:
     assert modes == {running.mode(key)} == {0o600}
 
 
-@pytest.mark.promise("Unfinished work of a killed client is repeated from the same state")
-@pytest.mark.parametrize(
-    "interrupted",
-    ["train-3", *(pytest.param(call, marks=pytest.mark.full) for call in ("train-1", "evaluate-3"))],
-)
+@pytest.mark.full
+@pytest.mark.parametrize("interrupted", ["train-1", "evaluate-3"])
 def test_unfinished_work_is_redone_from_the_same_state(
     interrupted: str, start: Any, tmp_path: Path, signals: Path, undisturbed: dict[str, Any]
 ) -> None:

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.process import federations, masked, running
+from tests.process import federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -70,13 +70,6 @@ def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(t
     kept = Path(re.findall(r"file://([^\"]+)", advice)[0])
     card = json.loads((Path(again.report["results"]) / "card.json").read_text())
     assert hashlib.sha256(kept.read_bytes()).hexdigest() in json.dumps(card), "the card names the first model"
-
-
-@pytest.mark.full
-def test_another_attempt_has_the_masks_of_its_round(tmp_path: Path) -> None:
-    run = simulate(tmp_path, "raises", {"privacy": masked.PRIVACY}, masked.RULE)
-
-    assert (run.report["state"], run.report["rounds"]) == ("Completed", 3), run.diagnostics()
 
 
 @pytest.mark.full

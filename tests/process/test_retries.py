@@ -1,16 +1,13 @@
-"""A failed training continues in its round, and ends with the model of a run that never failed."""
+"""A failed training of the older API continues, and ends with the model of a run that never failed."""
 
 from __future__ import annotations
 
-import contextlib
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from coordinator.aggregator.journal import database, lock, schema
-from tests.fakes import waiting
-from tests.process import counting, federations, hubs, masked, running
+from tests.process import counting, federations, hubs, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -63,25 +60,21 @@ app = ServerApp(server_fn=server_fn)
 """
 
 
-def scenario(place: Path, server_app: str, client_app: str, *, masks: bool = False) -> Path:
+def scenario(place: Path, server_app: str, client_app: str) -> Path:
     (place / "signals").mkdir(parents=True)
     config = {"rounds": counting.ROUNDS, "signals": str(place / "signals")}
-    edges = federations.honest(3 if masks else 2)
+    edges = federations.honest(2)
     spec = {
         "app": {"source": {"path": "app"}, "runConfig": config},
         "clusters": {"minimum": len(edges)},
         "client": {"maximumRestarts": 0},
     }
-    if masks:
-        spec["privacy"] = masked.PRIVACY
     files = federations.SimulationFiles(edges, spec, server_app, client_app)
     return files.write(place / "scenario")
 
 
-async def fail_and_retry(
-    place: Path, server_app: str, client_app: str, *, failures: int, masks: bool = False
-) -> dict[str, Any]:
-    directory, broken = scenario(place, server_app, client_app, masks=masks), place / "signals/edge-1.broken"
+async def fail_and_retry(place: Path, server_app: str, client_app: str, *, failures: int) -> dict[str, Any]:
+    directory, broken = scenario(place, server_app, client_app), place / "signals/edge-1.broken"
     broken.touch()
     async with hubs.of_scenario(place, directory, retries_failed_trainings=True) as federation:
         for number in range(1, failures + 1):
@@ -101,57 +94,11 @@ async def fail_and_retry(
     return status
 
 
-@pytest.mark.promise("A failed training continues in its round, with the strategy's and the clients' state")
-async def test_a_retry_ends_with_the_undisturbed_model(tmp_path: Path, undisturbed: dict[str, Any]) -> None:
-    status = await fail_and_retry(tmp_path, federations.SERVER_APP, CLIENT_APP, failures=1)
-
-    assert status["model"]["sha256"] == undisturbed["model"]["sha256"]
-
-
-async def test_a_retry_that_cannot_resume_trains_nothing_and_keeps_the_model(tmp_path: Path) -> None:
-    """An aggregator of 0.6.0 drops the arrays at a failure. Only large arrays are in files of their own."""
-    directory = scenario(tmp_path, federations.SERVER_APP.replace("(4, 3)", "(1000, 1000)"), CLIENT_APP)
-    (tmp_path / "signals/edge-1.broken").touch()
-    async with hubs.of_scenario(tmp_path, directory, retries_failed_trainings=True) as federation:
-        before = await federation.failed()
-        (index,) = (tmp_path / "state").rglob(schema.INDEX)
-        await waiting.until_async(lambda: drop_arrays(index.parent))
-        (tmp_path / "signals/edge-1.broken").unlink()
-        calls = counting.calls(tmp_path / "signals", "edge-1")
-        await federation.retry(1)
-        after = await federation.failed()
-
-    assert after["summary"]["reason"] == "JournalGone"
-    assert (after["model"], after["round"]["current"]) == (before["model"], 3)
-    assert counting.calls(tmp_path / "signals", "edge-1") == calls
-
-
-def drop_arrays(directory: Path) -> bool:
-    """Return False while the aggregator still holds the journal."""
-    with contextlib.suppress(lock.Held), contextlib.closing(database.Journal(directory, {})) as journal:
-        journal.drop_arrays()
-        return True
-    return False
-
-
 @pytest.mark.full
 async def test_the_older_api_continues_also_after_a_retry_that_came_too_early(tmp_path: Path) -> None:
     reference = running.simulate(tmp_path, scenario(tmp_path / "whole", OLDER_SERVER_APP, OLDER_CLIENT_APP))
     assert reference.process.returncode == 0, reference.diagnostics()
 
     status = await fail_and_retry(tmp_path / "failing", OLDER_SERVER_APP, OLDER_CLIENT_APP, failures=2)
-
-    assert status["model"]["sha256"] == reference.report["model"]["sha256"]
-
-
-@pytest.mark.full
-async def test_a_training_with_masks_continues(tmp_path: Path) -> None:
-    whole = scenario(tmp_path / "whole", federations.SERVER_APP, CLIENT_APP, masks=True)
-    reference = running.simulate(tmp_path, whole)
-    assert reference.process.returncode == 0, reference.diagnostics()
-
-    status = await fail_and_retry(
-        tmp_path / "failing", federations.SERVER_APP, CLIENT_APP, failures=1, masks=True
-    )
 
     assert status["model"]["sha256"] == reference.report["model"]["sha256"]

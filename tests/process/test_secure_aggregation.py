@@ -79,6 +79,7 @@ def finish(run: running.Run, place: Path, counted: list[list[str]]) -> list[dict
     return clusters
 
 
+@pytest.mark.full
 def test_the_hub_stores_only_masked_updates(start: Starter, tmp_path: Path) -> None:
     directory = scenario(tmp_path, 3, 2, ["2-Unmask", "2-End"])
     run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json")

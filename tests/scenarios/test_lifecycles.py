@@ -6,6 +6,7 @@ The tests observe only what leaves an edge, what is stored and what the status s
 from __future__ import annotations
 
 import dataclasses
+import io
 from pathlib import Path
 
 import numpy as np
@@ -46,12 +47,20 @@ def _forks(fork_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv(forkserver.VARIABLE, fork_server)
 
 
+def assert_random(journal: bytes) -> None:
+    """Neighbouring values of the app's updates are nearly equal, so only masks make their bits differ."""
+    masked = np.load(io.BytesIO(journal))
+    bits = np.unpackbits((masked[1:] ^ masked[:-1]).view(np.uint8)).reshape(-1, 32)
+    assert np.abs(bits.mean(0) - 0.5).max() < 0.03
+
+
 def assert_model(team: actors.Team, rounds: list[dict[str, int]]) -> None:
     weights = team.read_model()["weights"]
     assert team.status["model"]["round"] == len(rounds)
     assert np.abs(weights - apps.compute_model(rounds, weights.size)).max() < 1e-4
 
 
+@pytest.mark.promise("Unfinished work of a killed client is repeated from the same state")
 @pytest.mark.promise("A failed training continues in its round, with the strategy's and the clients' state")
 @pytest.mark.parametrize(
     "protection", [PLAIN, FILTERED, MASKED, PRIVATE], ids=["plain", "release", "masks", "private"]
@@ -82,6 +91,8 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
         # Crash of the aggregator, a gate and a client.
         await team.wait_for_replies(2, others)
         await team.kill("north-2")
+        for key in north.state.rglob("state.key"):
+            assert (key.stat().st_mode & 0o777, key.parent.stat().st_mode & 0o777) == (0o600, 0o700)
         await team.kill("server-1")
         north.kill_gate()
         team.clear("north-2.waits")
@@ -93,6 +104,8 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
         journal = team.read_journal_arrays()
         assert len(journal) > 2 * len(owners) * first_update.nbytes
         assert (first_update[:8].tobytes() in journal) == (protection in (PLAIN, FILTERED))
+        if protection is MASKED:
+            assert_random(journal)
         team.clear(failure, "north-3.began")
         await team.retry()
 
