@@ -8,7 +8,7 @@ builder=$1
 shift
 
 for image in coordinator:coordinator.operator.server edge-agent:edge_agent.agent.app client:edge_agent.client.app \
-    client-sklearn:edge_agent.client.app,sklearn aggregator-sklearn:coordinator.aggregator.driver,sklearn; do
+    client-sklearn:edge_agent.client.app,sklearn aggregator-sklearn:coordinator.aggregator.driver.core,sklearn; do
     target=${image%:*}
     "$builder" build -f manifests/images/Dockerfile --target "$target" -t "localhost/tried/$target" "$@" .
     "$builder" run --rm --read-only --network none --entrypoint python3 "localhost/tried/$target" \

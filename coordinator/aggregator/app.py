@@ -23,8 +23,8 @@ from flwr.app import Context, Message
 from flwr.serverapp import ServerApp
 
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator import final_report, progress_collector, service
+from coordinator.aggregator import endings, final_report, progress_collector, service
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.journal import database, errors, lock, schema
 from coordinator.aggregator.masked import masked_grid as masked_grid
 from coordinator.aggregator.recording import tracing
@@ -45,7 +45,7 @@ from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.flower import averages, host, kept_rounds, node_ids, noise_sources, scripts, watch
-from federation.models import cards, data_changes, divergence, round_history
+from federation.models import cards, data_changes, round_history
 from federation.runtime import interface
 from federation.system import allocator, durable, failpoints
 from federation.telemetry import logs, trace_ids
@@ -56,16 +56,13 @@ if TYPE_CHECKING:
 
 log = logs.get_logger(__name__)
 
-MAXIMUM_CAUSES = 8
-"""How many different errors of ClientApps follow the sentence of a failed training."""
-
 RECORDER_SECONDS = 10.0
 """How long the end of a training waits until its last round is in the history."""
 
 WHY_CHARACTERS = 500
 """The most characters of the detail of an exit status. The status has its own sentence before it."""
 
-_MAY_PASS = frozenset(
+_TRANSIENT_REASONS = frozenset(
     {
         reasons.TrainingReason.APP_NOT_LOADABLE,
         reasons.TrainingReason.FIRST_MODEL_UNUSABLE,
@@ -103,6 +100,40 @@ class Aggregator:
 
     def run(self) -> int:
         """Run the training to its end. Return the process's exit code: 0 if there is a model."""
+        self._prepare_process()
+
+        # 1. Open the journal. It may be the training's only record, so an unusable one stays as it is.
+        try:
+            self._recover()
+        except (errors.JournalUnusableError, lock.LockHeldError, OSError) as error:
+            log.error("journal not opened", error=str(error))
+            self._write_exit_detail(str(error))
+            return _choose_exit_status(error)
+
+        # 2. Serve the clients, and connect to the coordinator.
+        tracer = self._start_recording()
+        exchange = self._start_service()
+
+        # 3. Run the ServerApp.
+        saver = model_saving.ModelSaver(
+            self._config,
+            self._spec,
+            self._progress,
+            self._driver.request_report,
+            models_in_use=lambda: exchange.models_in_use,
+        )
+        finished = self._train(saver)
+        self._finish_recording(finished, tracer)
+
+        # 4. Store the model.
+        finished = self._add_notes(self._keep_result(saver, finished))
+        failpoints.reach("aggregator.model-stored")
+
+        # 5. Report the end, and close the journal.
+        self._shut_down(exchange, finished)
+        return 0 if finished.succeeded else 1
+
+    def _prepare_process(self) -> None:
         config = self._config
         for directory in (config.work_directory, self._spool):
             directory.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -110,124 +141,137 @@ class Aggregator:
         logs.adopt("flwr")
         if config.initial_credentials is not None and not config.credential_directory.exists():
             trust.write(config.credential_directory, trust.read(config.initial_credentials))
-        restarts_round = self._spec.server.on_divergence is training.OnDivergence.RESTART_ROUND
+
+    def _recover(self) -> None:
+        """Read what earlier processes have recorded. Raises: JournalUnusableError, LockHeldError, OSError."""
+        self._journal = self._open_journal()
+        self._journal.reopen(self._config.retry)
+        self._history = call_history.History(
+            self._journal,
+            restarts_round=self._spec.server.on_divergence is training.OnDivergence.RESTART_ROUND,
+            on_divergence=self._on_divergence,
+            on_damage=functools.partial(self._end_at_once, final_report.DAMAGED),
+        )
+        self._total = self._read_declared_total()
+        is_promised = self._spec.privacy.differential_privacy is not None
+        self._noise = noise_secret.NoiseSecret(self._journal, self._history, is_promised=is_promised)
+        self._plain_ids = self._read_plain_ids()
+
+    def _start_recording(self) -> tracing.Tracer | None:
+        """Begin the history of rounds. Return their tracer, if traces are written."""
+        recorder = self._progress.recorder
         try:
-            self._journal = self._open_journal()
-            self._journal.reopen(config.retry)
-            self._history = call_history.History(
-                self._journal,
-                restarts_round=restarts_round,
-                on_divergence=self._diverged,
-                on_damage=functools.partial(self._end_at_once, final_report.DAMAGED),
-            )
-            self._total = self._declared_total()
-            is_promised = self._spec.privacy.differential_privacy is not None
-            self._noise = noise_secret.NoiseSecret(self._journal, self._history, is_promised=is_promised)
-            self._plain_ids = self._read_plain_ids()
-        except (errors.JournalUnusable, lock.Held, OSError) as error:
-            # Do not replace this journal: it may be the only record of the training. The hub shows the error
-            # and retries.
-            log.error("journal not opened", error=str(error))
-            self._write_exit_detail(str(error))
-            if isinstance(error, errors.DiskFull) or durable.is_full(error):
-                return final_report.NO_ROOM
-            if isinstance(error, errors.JournalGoneError):
-                return final_report.JOURNAL_GONE
-            if isinstance(error, errors.JournalDamaged):
-                return final_report.DAMAGED
-            if isinstance(error, errors.JournalOfAnotherApp):
-                return final_report.OTHER_APP
-            return final_report.HELD if isinstance(error, lock.Held) else final_report.UNREADABLE
-        self._record_rounds()
-        tracer = None
-        if trace_ids.are_written(os.environ):
-            tracer = tracing.Tracer(config.uid, self._name)
-            self._progress.recorder.add_sink(tracer)
+            recorder.start(self._config.journal_path / round_history.FILE, resumes=self._history.resumes)
+        except OSError as error:  # the training is possible without its history
+            log.warning("rounds are not recorded", error=str(error))
+        if not trace_ids.are_written(os.environ):
+            return None
+        tracer = tracing.Tracer(self._config.uid, self._name)
+        recorder.add_sink(tracer)
+        return tracer
+
+    def _start_service(self) -> service.Service:
         failpoints.reach("aggregator.journal-opened")
         if self._history.resumes:
             self._progress.resumed(self._history.round, time.time())
-        self._progress.diverged(self._history.diverged or self._about_lost_journal())
-        self._service = service.Service(
-            config,
+        self._progress.diverged(self._history.diverged or self._describe_lost_journal())
+        exchange = service.Service(
+            self._config,
             self._spec,
             self._progress,
             self._journal,
             resumes_in=self._history.round if self._history.resumes else None,
-            on_rounds=self._raised,
+            on_rounds=self._on_rounds,
             on_refusal=functools.partial(self._end_at_once, final_report.REFUSED),
             guest=self._guest,
         )
-        self._service.start()
+        self._driver = exchange.start()
         self._observer = observer.TrainingObserver(
-            self._progress, self._service.driver, self._spec.model, lambda: self._history.is_replaying
+            self._progress, self._driver, self._spec.model, lambda: self._history.is_replaying
         )
         self._observer.traps.adds_noise = self._spec.privacy.differential_privacy is not None
-        self._progress.recorder.add_sink(lambda _: self._service.driver.changed())
-        # The callback is set only now, because unreadable parts of earlier replies must not end the process.
+        self._progress.recorder.add_sink(lambda _: self._driver.request_report())
+        # The service has read partly received replies by now. An unreadable one must not end the process.
         self._journal.when_broken(functools.partial(self._end_at_once, final_report.BROKEN))
-        self._history.attach(self._service.driver)
-        store = model_saving.ModelSaver(
-            config,
-            self._spec,
-            self._progress,
-            self._service.driver.changed,
-            models_in_use=lambda: self._service.models_in_use,
-        )
-        # A resumed training has results to lose, and the store may be reachable again when it is needed.
-        refused = "" if self._history.resumes else store.refusal()
-        if refused:
-            ended = final_report.build(reasons.TrainingReason.STORAGE_UNAVAILABLE, refused)
+        self._history.attach(self._driver)
+        return exchange
+
+    def _train(self, saver: model_saving.ModelSaver) -> final_report.Finished:
+        # Only a new training fails for its store. A resumed one has rounds to lose, and waits at its end.
+        if not self._history.resumes and (refusal := saver.refusal()):
+            ended = final_report.build(reasons.TrainingReason.STORAGE_UNAVAILABLE, refusal)
         else:
             with self._noise.randomness.installed():
                 ended = self._run_server_app()
         self._restart_if_replay_failed(ended)
         self._record_for_retry()
+        return dataclasses.replace(ended, message=sentences.of_error(ended.message))
+
+    def _finish_recording(self, finished: final_report.Finished, tracer: tracing.Tracer | None) -> None:
         self._progress.app_ended()
-        finished = dataclasses.replace(ended, message=sentences.of_error(ended.message))
-        as_wanted = finished.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
-        is_halted = finished.outcome is final_report.Outcome.PAUSED
-        self._progress.recorder.finish(RECORDER_SECONDS, resumes=is_halted)
+        self._progress.recorder.finish(
+            RECORDER_SECONDS, resumes=finished.outcome is final_report.Outcome.PAUSED
+        )
         if tracer is not None:
             tracer.finish()
-        strategy = self._spec.strategy
-        only_evaluates = strategy is not None and strategy.replaces_server_app  # its store has the model
-        # Whatever ended the training, the finished rounds have a model to store.
-        is_overdue = finished.reason == reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED
-        if not only_evaluates and (as_wanted or is_overdue or (self._observer.trained and not is_halted)):
-            finished = self._store_model(store, finished)
-            if finished.model_uri and not as_wanted:
-                message_with_model = f"{finished.message} The model of round {finished.model_round} is kept."
-                finished = dataclasses.replace(finished, message=message_with_model)
-        elif is_halted and self._observer.round and config.interim_models is not None:
-            interim = config.storing_in(config.interim_models)
-            store = model_saving.ModelSaver(interim, self._spec, self._progress, self._service.driver.changed)
-            self._store_model(store, finished)  # the status names only a final model
+
+    def _keep_result(
+        self, saver: model_saving.ModelSaver, finished: final_report.Finished
+    ) -> final_report.Finished:
+        """Store the model of the finished rounds, whatever has ended the training."""
+        if finished.outcome is final_report.Outcome.PAUSED:
+            self._store_interim_model(finished)
+            return finished  # the status names only a final model
+        if self._spec.strategy is not None and self._spec.strategy.replaces_server_app:
+            return finished  # it has only evaluated a stored model
+        if finished.outcome is not final_report.Outcome.FAILED:
+            return self._store_model(saver, finished)
+        if self._observer.trained or finished.reason == reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED:
+            finished = self._store_model(saver, finished)
+        if not finished.model_uri:
+            return finished
+        message = f"{finished.message} The model of round {finished.model_round} is kept."
+        return dataclasses.replace(finished, message=message)
+
+    def _store_interim_model(self, finished: final_report.Finished) -> None:
+        if self._observer.round and self._config.interim_models is not None:
+            config = self._config.storing_in(self._config.interim_models)
+            saver = model_saving.ModelSaver(config, self._spec, self._progress, self._driver.request_report)
+            self._store_model(saver, finished)
+
+    def _add_notes(self, finished: final_report.Finished) -> final_report.Finished:
+        """Add to the message's first line what Hanse and the edges have changed or withheld."""
+        if finished.outcome is final_report.Outcome.PAUSED:
+            return finished
         notes = [
             *self._observer.traps.warnings,
-            *self._about_masks(finished),
+            *self._describe_masks(finished),
             *self._progress.recorder.about_gates,
             *data_changes.describe(self._progress.recorder.data_changes),
         ]
-        if notes and not is_halted:
-            first_line, *details = finished.message.split("\n")
-            message = "\n".join([" ".join([first_line, *notes]), *details])
-            finished = dataclasses.replace(finished, message=message)
-        failpoints.reach("aggregator.model-stored")
+        first_line, newline, details = finished.message.partition("\n")
+        return dataclasses.replace(finished, message=" ".join([first_line, *notes]) + newline + details)
+
+    def _shut_down(self, exchange: service.Service, finished: final_report.Finished) -> None:
         log.info("training finished", reason=finished.reason, detail=finished.message)
         self._write_result(finished)
-        hub_informed = self._service.shut_down(finished)
+        is_delivered = exchange.shut_down(finished)
         failpoints.reach("aggregator.hub-told")
-        is_replaying = self._history.is_replaying
-        if final_report.may_drop_arrays(finished, is_delivered=hub_informed, is_replaying=is_replaying):
+        if final_report.may_drop_arrays(
+            finished, is_delivered=is_delivered, is_replaying=self._history.is_replaying
+        ):
             self._journal.drop_arrays()
             first_model.remove_copy(self._config.journal_path)
         failpoints.reach("aggregator.arrays-dropped")
         self._journal.close()
-        return 0 if finished.succeeded else 1
 
     def _restart_if_replay_failed(self, ended: final_report.Finished) -> None:
         """Leave the training to another aggregator if the app has failed where it worked before."""
-        if ended.reason in _MAY_PASS and self._history.is_replaying and self._service.driver.over is None:
+        if (
+            ended.reason in _TRANSIENT_REASONS
+            and self._history.is_replaying
+            and self._driver.early_end is None
+        ):
             cause = ended.log_tail[-1] if ended.log_tail else ended.message
             why = f"the ServerApp failed while it repeated its finished rounds: {cause}"
             log.error("server app failed", detail=why)
@@ -236,13 +280,13 @@ class Aggregator:
     def _record_for_retry(self) -> None:
         """Write where the training has ended. Without these facts, a retry only reopens the last batch."""
         attempt = self._masked_grid.failed_attempt if self._masked_grid else None
-        with contextlib.suppress(errors.JournalUnusable):
-            if unsent_batch := self._service.driver.unsent_batch:
+        with contextlib.suppress(errors.JournalUnusableError):
+            if unsent_batch := self._driver.unsent_batch:
                 self._journal.replace_fact(schema.UNSENT, unsent_batch)
             if attempt is not None:
                 self._journal.replace_fact(schema.ATTEMPT, attempt.model_dump_json())
 
-    def _about_lost_journal(self) -> str:
+    def _describe_lost_journal(self) -> str:
         """Return a sentence if finished rounds are repeated. A confidential training never resumes."""
         reached = self._config.reached_round
         if self._history.resumes or reached <= 1 or self._spec.confidential:
@@ -253,13 +297,13 @@ class Aggregator:
         )
 
     def _read_plain_ids(self) -> int:
-        """See `MaskedGrid.fix_members`. Raises: JournalUnusable."""
+        """See `MaskedGrid.fix_members`. Raises: JournalUnusableError."""
         if not self._spec.masks_updates:
             return 0
         fact = self._journal.fact(schema.PLAIN_IDS, lambda: str(self._history.recorded_ids))
         return int(fact) if fact.isdecimal() else 0
 
-    def _about_masks(self, ended: final_report.Finished) -> list[str]:
+    def _describe_masks(self, ended: final_report.Finished) -> list[str]:
         """Return what masks have changed, for a result and for an error that they may have caused."""
         if self._masked_grid is None:
             return []
@@ -287,26 +331,18 @@ class Aggregator:
         )
         return store.store(finished, arrays, number, origin)
 
-    def _record_rounds(self) -> None:
-        try:
-            self._progress.recorder.start(
-                self._config.journal_path / round_history.FILE, resumes=self._history.resumes
-            )
-        except OSError as error:  # the training is possible without its history
-            log.warning("rounds are not recorded", error=str(error))
-
-    def _diverged(self, difference: str) -> None:
+    def _on_divergence(self, difference: str) -> None:
         self._progress.diverged(difference)
-        self._service.driver.changed()
+        self._driver.request_report()
 
-    def _declared_total(self) -> total_rounds.Total | None:
+    def _read_declared_total(self) -> total_rounds.Total | None:
         """The number of rounds in spec.strategy; None if the app's ServerApp sets it."""
         declared = self._spec.strategy
         return (
             None if declared is None else total_rounds.Total(declared.rounds, self._journal, self._progress)
         )
 
-    def _raised(self, rounds: int) -> None:
+    def _on_rounds(self, rounds: int) -> None:
         declared = self._total  # a local copy, because the app's thread may reset it
         if declared is not None:
             declared.raised(rounds)
@@ -317,7 +353,7 @@ class Aggregator:
         facts = {"training": self._name, "uid": self._config.uid, "app": self._config.app_digest}
         try:
             journal = database.Journal(directory, facts)
-        except errors.JournalObsolete as error:
+        except errors.JournalObsoleteError as error:
             if self._config.must_resume:
                 raise errors.JournalGoneError(str(error)) from error
             log.warning("journal not used, the training restarts at round 1", detail=str(error))
@@ -365,59 +401,64 @@ class Aggregator:
 
     def _run_server_app(self) -> final_report.Finished:
         """Load the app, wait for clients, and run it."""
+        ending = endings.Endings(self._name, self._progress, self._observer, self._locate_app_code())
         try:
-            app, run_config = self._load()
+            app, run_config = self._load_app()
             self._run_config = dict(run_config)  # a copy, because the app may change its config
-            self._observer.first_model = self._first_model()
+            self._observer.first_model = self._open_first_model()
         except (host.AppNotLoadable, app_errors.AppError) as error:
-            traceback = self._traceback(error.__cause__) if error.__cause__ else ()
-            return final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, unloadable(error), traceback)
-        except loading.StrategyInvalid as error:
-            return _of_the_strategy(error)
-        except first_model.Unusable as error:
+            traceback = self._locate_app_code().traceback(error.__cause__) if error.__cause__ else ()
+            return final_report.build(
+                reasons.TrainingReason.APP_NOT_LOADABLE, endings.describe_load_error(error), traceback
+            )
+        except loading.StrategyInvalidError as error:
+            return endings.describe_invalid_strategy(error)
+        except first_model.UnusableModelError as error:
             return final_report.build(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error))
         try:
             if self._history.resumes:
                 log.info("server app runs again, the journal answers")
             else:
-                self._service.driver.app_may_start.result()
-            self._service.driver.changed()
+                self._driver.wait_for_quorum()
+            self._driver.request_report()
             model = self._spec.model
             steers = model.first is not None or model.keep is not None
-            watch.install(self._observer, self._compaction(), self._observer if steers else None)
+            watch.install(self._observer, self._build_compaction(), self._observer if steers else None)
             log.info("server app starts")
             context = host.make_context(self._run_id, host.SERVER_NODE_ID, self._node_config, run_config)
             self._observer.context = context
-            self._noise.randomness.seed(self._run_id, noise_sources.find(self._server_sources()))
+            self._noise.randomness.seed(self._run_id, noise_sources.find(self._list_server_sources()))
             failpoints.reach("aggregator.app-starts")
             self._call_app(app, context)
             failpoints.reach("aggregator.app-ended")
             self._observer.app_returned()
             self._history.finish()
-            self._service.driver.finished()
-        except driver_module.TrainingOver as over:
-            return self._ended(over.reason, over.message)
-        except loading.StrategyInvalid as error:
-            return _of_the_strategy(error)
+            self._driver.finish()
+        except mailbox.TrainingOverError as over:
+            return ending.describe_early_end(over.reason, over.message)
+        except loading.StrategyInvalidError as error:
+            return endings.describe_invalid_strategy(error)
         except (app_errors.NoResult, app_errors.InvalidProject) as refusal:
-            return self._ended(reasons.TrainingReason.SERVER_APP_FAILED, str(refusal))
+            return ending.describe_early_end(reasons.TrainingReason.SERVER_APP_FAILED, str(refusal))
         except SystemExit as exit_call:
             action = (
                 f"called exit({exit_call.code}){tracebacks.describe_argparse(exit_call)} before it returned"
             )
-            return self._app_failed(reasons.TrainingReason.SERVER_APP_EXITED, action, exit_call)
+            return ending.describe_app_failure(reasons.TrainingReason.SERVER_APP_EXITED, action, exit_call)
         except BaseException as error:  # a user's app may raise anything; each error becomes one condition
             # the end of the training caused the app's exception
-            if (ended := self._service.driver.over) is not None:
-                return self._ended(ended.reason, ended.message)
+            if (ended := self._driver.early_end) is not None:
+                return ending.describe_early_end(ended.reason, ended.message)
             log.exception("server app failed")
-            return self._app_failed(reasons.TrainingReason.SERVER_APP_FAILED, _action(error), error)
-        if self._service.driver.over is not None:
-            return self._ended(self._service.driver.over.reason, self._service.driver.over.message)
-        return self._done()
+            return ending.describe_app_failure(
+                reasons.TrainingReason.SERVER_APP_FAILED, endings.describe_exception(error), error
+            )
+        if self._driver.early_end is not None:
+            return ending.describe_early_end(self._driver.early_end.reason, self._driver.early_end.message)
+        return ending.describe_return()
 
     def _call_app(self, app: ServerApp, context: Context) -> None:
-        app_grid = self._grid(app)
+        app_grid = self._build_grid(app)
         if not isinstance(app_grid, masked_grid.MaskedGrid):
             with contextlib.suppress(kept_rounds.RoundsOver), averages.used(self._spool):
                 app(app_grid, context)
@@ -432,95 +473,21 @@ class Aggregator:
             app(app_grid, context)
         app_grid.check_result({})
 
-    def _done(self) -> final_report.Finished:
-        """Return the end of a training whose app has returned."""
-        choice, last = self._observer.choice, self._progress.current_round
-        choice.close()
-        if (emptiness := self._without_participation()) is not None:
-            return emptiness
-        model_note = f" {choice.sentence(self._observer.round or last)}".rstrip() or self._older_model()
-        if self._observer.first_model is not None and not self._observer.first_model.is_used:
-            model_note += " spec.model.from had no effect, because the app sent no model."
-        has_known_cause = self._observer.traps.has_negative_variance
-        model_note += (
-            f" {divergence.sentence(self._progress.metrics(), has_known_cause=has_known_cause)}".rstrip()
-        )
-        if empty_round := self._observer.round_without_examples:
-            model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
-        if not self._progress.is_exact:
-            model_note += f" {failures.NOT_EXACT}"
-        if not self._observer.ended_early:
-            return final_report.build(reasons.TrainingReason.ALL_ROUNDS_DONE, _all_done(last) + model_note)
-        several = choice.without_gain > 1
-        which = f"the last {choice.without_gain} rounds were" if several else "it was"
-        why = f"The training ended after round {last}, because {which} not better."
-        return final_report.build(reasons.TrainingReason.NO_MORE_GAIN, why + model_note)
-
-    def _without_participation(self) -> final_report.Finished | None:
-        """Return the failure of a training whose app has returned although no cluster has worked for it."""
-        participation, again = self._progress.participation, failures.restart_on_hub(self._name)
-        if not participation.has_sent and not self._progress.metrics():
-            why = "The ServerApp returned without sending a message, so nobody has trained"
-            step = "call its strategy's start(grid, …) with at least one round"
-            return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
-        if self._observer.round_without_examples and not self._observer.trained:
-            why = "No round has changed the model, because all replies had 0 examples"
-            step = "check the clusters' data, and the num-examples that the ClientApp reports"
-            return final_report.build(reasons.TrainingReason.NO_EXAMPLES, f"{why}; {step}, then {again}")
-        if not participation.lacks_replies(has_model=self._observer.kept[0] is not None):
-            return None
-        why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
-        if self._progress.app_failures():
-            step = f"{failures.CORRECT_THE_CLIENT_APP}, then {again}"
-            return self._ended(reasons.TrainingReason.CLIENT_APP_FAILED, f"{why}; {step}")
-        step = f"follow the steps in the clusters' entries, then {again}"
-        return self._ended(reasons.TrainingReason.QUORUM_LOST, f"{why}; {step}")
-
-    def _first_model(self) -> first_model.FirstModel | None:
-        """Return the model that replaces the app's first one. Raises: first_model.Unusable."""
+    def _open_first_model(self) -> first_model.FirstModel | None:
+        """Return the model that replaces the app's first one. Raises: first_model.UnusableModelError."""
         if self._spec.model.first is None:
             return None
         copy = first_model.open_copy(self._config.first_model, self._config.journal_path)
         self._parent = copy.origin
         return first_model.FirstModel(copy)
 
-    def _older_model(self) -> str:
-        """Return a sentence if the stored model is not that of the last round. An app with its own loop shows
-        its model only when it sends it.
-        """
-        if (
-            self._observer.trained
-            or self._observer.arrays is None
-            or self._observer.round >= self._progress.current_round
-        ):
-            return ""
-        which = f"The model of round {self._observer.round}" if self._observer.round else "The first model"
-        return f" {which} is kept, since the app sent none after the last replies."
-
-    def _ended(self, reason: str, message: str) -> final_report.Finished:
-        """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
-        causes = self._progress.app_failures() if reason in failures.MISSING_REPLIES else []
-        return final_report.build(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
-
-    def _app_failed(self, reason: str, action: str, error: BaseException) -> final_report.Finished:
-        traceback = self._traceback(error)
-        frames = failures.app_frames("\n".join(traceback))
-        location = f" ({frames[-1].location})" if frames else ""
-        message = (
-            f"The ServerApp {action}{location}; correct the app, then {failures.restart_on_hub(self._name)}"
-        )
-        return final_report.build(reason, message, traceback)
-
-    def _traceback(self, error: BaseException) -> tuple[str, ...]:
-        return self._app_code().traceback(error)
-
-    def _app_code(self) -> tracebacks.AppCode:
+    def _locate_app_code(self) -> tracebacks.AppCode:
         if self._config.app_bundle is not None:
             return tracebacks.AppCode(self._config.work_directory / "app")
         installed = self._config.installed_app
         return tracebacks.AppCode(reference=(installed and installed.server_app) or "")
 
-    def _load(self) -> tuple[ServerApp, dict[str, Any]]:
+    def _load_app(self) -> tuple[ServerApp, dict[str, Any]]:
         """Return the ServerApp and its run config. Change to the app's own copy of its directory."""
         directory = self._config.work_directory / "app"
         # Start with a clean copy, because an app that runs again writes its files again.
@@ -548,7 +515,7 @@ class Aggregator:
             self._total = None
             if isinstance(rounds := run_config.get("num-server-rounds"), int):
                 self._progress.total(rounds)
-            self._noise.randomness.seed_import(self._run_id, noise_sources.find(self._server_sources()))
+            self._noise.randomness.seed_import(self._run_id, noise_sources.find(self._list_server_sources()))
             return host.load_server_app(reference, directory if self._config.app_bundle else None), run_config
         if spec.strategy is None or self._total is None:
             raise app_errors.NoSuchComponent(
@@ -566,7 +533,7 @@ class Aggregator:
         )
         return app, run_config
 
-    def _server_sources(self) -> list[pathlib.Path]:
+    def _list_server_sources(self) -> list[pathlib.Path]:
         """Return the Python files of a loaded app; none if the manifest's strategy runs."""
         if self._total is not None:
             return []
@@ -575,11 +542,11 @@ class Aggregator:
         installed = self._config.installed_app
         return noise_sources.installed_files((installed and installed.server_app) or "")
 
-    def _grid(self, app: ServerApp) -> grid.HanseGrid:
+    def _build_grid(self, app: ServerApp) -> grid.HanseGrid:
         trainer = self._spec.clusters.train_only
         plain_grid = one_trainer.OneTrainerGrid if trainer else grid.HanseGrid
         app_grid = (masked_grid.MaskedGrid if self._spec.masks_updates else plain_grid)(
-            self._service.driver,
+            self._driver,
             self._progress,
             self._history,
             run=host.make_run(
@@ -588,7 +555,7 @@ class Aggregator:
             training_observer=self._observer,
             is_legacy=host.is_legacy(app),
             on_round=self._bind_round,
-            on_replies=self._replied,
+            on_replies=self._on_replies,
             spool_directory=self._spool,
             release_memory=allocator.return_free_pages,
         )
@@ -598,10 +565,10 @@ class Aggregator:
             app_grid.trainer = node_ids.node_id(self._config.namespace, self._config.name, trainer)
         return app_grid
 
-    def _replied(self, replies: list[Message]) -> None:
-        """The ServerApp is about to get these replies. Raises: TrainingOver."""
+    def _on_replies(self, replies: list[Message]) -> None:
+        """The ServerApp is about to get these replies. Raises: TrainingOverError."""
         if self._guest is not None and (why := self._guest.why_exposed(replies)):
-            self._service.driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
+            self._driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
         self._noise.replied(replies)
 
     def _bind_round(self, number: int) -> None:
@@ -610,38 +577,26 @@ class Aggregator:
         trace = {"trace_id": trace_ids.of_round(self._config.uid, number)} if traced else {}
         logs.bind(round=number, **trace)
 
-    def _compaction(self) -> snapshots.Compaction:
+    def _build_compaction(self) -> snapshots.Compaction:
         return snapshots.Compaction(
             self._history,
             self._journal,
             self._progress,
             self._observer,
             directory=pathlib.Path.cwd(),  # the app's own copy
-            is_of_app=self._app_code().has_module,
+            is_of_app=self._locate_app_code().has_module,
             extend_rounds=None if self._total is None else self._total.after,
         )
 
 
-def _action(error: BaseException) -> str:
-    """Return what a ServerApp did, as a clause. The exception's text is in the traceback."""
-    if (app_exit := host.app_exit(error)) is None:
-        return f"raised {type(error).__name__}"
-    detail = " ".join(app_exit.message.split()).rstrip(".")
-    return f"ended with Flower's exit code {app_exit.code} ({app_exit.name}): {detail}"
-
-
-def _of_the_strategy(error: loading.StrategyInvalid) -> final_report.Finished:
-    if isinstance(error, loading.StrategyUnknown):
-        return final_report.build(reasons.TrainingReason.STRATEGY_UNKNOWN, str(error))
-    return final_report.build(reasons.TrainingReason.STRATEGY_PARAMETERS_INVALID, str(error))
-
-
-def unloadable(error: Exception) -> str:
-    """Return what is wrong with an app. If a module is missing, the message has the next step."""
-    if not isinstance(error.__cause__, ModuleNotFoundError):
-        return str(error)
-    return f"{error}; fix the import, or name an image that has the module in spec.server.image"
-
-
-def _all_done(rounds: int) -> str:
-    return f"All {rounds} rounds are done." if rounds > 1 else "The training is done."
+def _choose_exit_status(error: Exception) -> int:
+    """Return the status that tells the coordinator why the journal could not be opened."""
+    if isinstance(error, errors.DiskFullError) or durable.is_full(error):
+        return final_report.NO_ROOM
+    if isinstance(error, errors.JournalGoneError):
+        return final_report.JOURNAL_GONE
+    if isinstance(error, errors.JournalDamagedError):
+        return final_report.DAMAGED
+    if isinstance(error, errors.JournalOfAnotherAppError):
+        return final_report.OTHER_APP
+    return final_report.HELD if isinstance(error, lock.LockHeldError) else final_report.UNREADABLE

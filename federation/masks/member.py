@@ -19,7 +19,7 @@ from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
 from federation.masks import keys, messages, ring, rules, shamir
-from federation.masks.messages import StepRefused
+from federation.masks.messages import StepRefusedError
 
 _LABEL = re.compile(r"([0-9a-z.-]{1,64})-([0-9]{1,18})")
 _MAXIMUM_SERIES = 1000
@@ -54,7 +54,7 @@ class Memory(messages.Message):
 
 @dataclasses.dataclass
 class Member:
-    """All methods raise StepRefused for a request that an honest hub with enough members would not send.
+    """All methods raise StepRefusedError for a request that an honest hub with enough members would not send.
 
     terms: the digest of the training, its app and its settings.
     known_keys: fingerprints of other gates; None: the owner believes the hub's list.
@@ -102,12 +102,14 @@ class Member:
         """Check the View that came with a Train message."""
         checked_round, offer = self._check_view(view), self._round.offer
         if question != self._round.question:
-            raise StepRefused("the hub sent another model or other settings than it announced to all members")
+            raise StepRefusedError(
+                "the hub sent another model or other settings than it announced to all members"
+            )
         holders = [holder for holder in offer.holders if self._knows(self.memory.members[holder])]
         if offer.known_members < self.known_members or tuple(holders) != offer.holders:
-            raise StepRefused("the owner has changed the known members since the round began")
+            raise StepRefusedError("the owner has changed the known members since the round began")
         if offer.member not in checked_round.hidden(checked_round.offers):
-            raise StepRefused(
+            raise StepRefusedError(
                 f"fewer than {offer.known_members} members of this round know each other; "
                 "all owners must list the same keys"
             )
@@ -134,7 +136,7 @@ class Member:
         self._check_current(accepted.view)
         masked = keys.derive("masked", accepted.digest, update_digest)
         if self._round.masked not in (b"", masked):
-            raise StepRefused("the masks of this round have been used for another update")
+            raise StepRefusedError("the masks of this round have been used for another update")
         self._remember(round=self._round.model_copy(update={"masked": masked}))
 
     def receipt(self, accepted: rules.Round) -> bytes:
@@ -144,20 +146,20 @@ class Member:
     def confirm(self, arrivals: messages.Arrivals) -> messages.Signature:
         checked_round, digest = self._check_view(arrivals.view), arrivals.digest()
         if self._round.signed not in (b"", digest):
-            raise StepRefused("this gate has signed another list of arrived updates")
+            raise StepRefusedError("this gate has signed another list of arrived updates")
         self._check_signatures(checked_round, checked_round.digest, arrivals.receipts)
         if checked_round.exposed(arrivals.receipts):
-            raise StepRefused("the sum would have fewer known members than one of them demands")
+            raise StepRefusedError("the sum would have fewer known members than one of them demands")
         self._remember(round=self._round.model_copy(update={"signed": digest}))
         return messages.Signature(signature=keys.sign(self.signing_key, digest))
 
     def reveal(self, request: messages.Unmask) -> messages.Shares:
         if request.arrivals.digest() != self._round.signed:
-            raise StepRefused("this gate has not signed that list of arrived updates")
+            raise StepRefusedError("this gate has not signed that list of arrived updates")
         signed_round, arrived = rules.Round(request.arrivals.view), request.arrivals.receipts
         self._check_signatures(signed_round, self._round.signed, request.signatures)
         if signed_round.shortfall(arrived, request.signatures):
-            raise StepRefused("too few members have signed the list of arrived updates")
+            raise StepRefusedError("too few members have signed the list of arrived updates")
         shares = {}
         for member in sorted(signed_round.needed(arrived) & request.sealed.keys()):
             cipher = self._cipher(signed_round.offers[member], self.index, member)
@@ -171,7 +173,7 @@ class Member:
     @property
     def _round(self) -> CurrentRound:
         if self.memory.round is None:
-            raise StepRefused("this gate was not invited to the round")
+            raise StepRefusedError("this gate was not invited to the round")
         return self.memory.round
 
     def _remember(self, **fields: Any) -> None:
@@ -180,24 +182,26 @@ class Member:
     def _numbers_after(self, label: str) -> dict[str, int]:
         match = _LABEL.fullmatch(label)
         if match is None or len(self.memory.numbers) > _MAXIMUM_SERIES:
-            raise StepRefused("the round has no valid label")
+            raise StepRefusedError("the round has no valid label")
         if int(match[2]) <= self.memory.numbers.get(match[1], -1):
-            raise StepRefused("this gate has been in that round or a later one")
+            raise StepRefusedError("this gate has been in that round or a later one")
         return self.memory.numbers | {match[1]: int(match[2])}
 
     def _check_members(self, members: tuple[messages.Identity, ...]) -> int:
         """Return the gate's own position."""
         if (own_identity := self.introduce()) not in members:
-            raise StepRefused("this gate is no member: it came after the start, or has lost its state")
+            raise StepRefusedError("this gate is no member: it came after the start, or has lost its state")
         if self.memory.members:
             if members != self.memory.members:
-                raise StepRefused("the members are not those of the start; create another FederatedTraining")
+                raise StepRefusedError(
+                    "the members are not those of the start; create another FederatedTraining"
+                )
         elif len({member.gate_key for member in members}) < len(members) or not all(
             keys.is_signed(member.gate_key, member.digest(), member.signature) for member in members
         ):
-            raise StepRefused("a member is listed twice, or its identity is not signed")
+            raise StepRefusedError("a member is listed twice, or its identity is not signed")
         elif any(member.terms != self.terms for member in members):
-            raise StepRefused("the members were not given the same app and settings")
+            raise StepRefusedError("the members were not given the same app and settings")
         return members.index(own_identity)
 
     def _knows(self, member: messages.Identity) -> bool:
@@ -212,7 +216,7 @@ class Member:
         members = enumerate(invitation.members)
         holders = tuple(index for index, member in members if index in invited and self._knows(member))
         if len(holders) < self.known_members:
-            raise StepRefused(
+            raise StepRefusedError(
                 f"its owner demands {self.known_members} known members and knows {len(holders)} of the "
                 f"{len(invited)} in this round; owners exchange the keys that `hanse gate key` prints"
             )
@@ -220,7 +224,7 @@ class Member:
 
     def _check_current(self, view: messages.View) -> None:
         if self._round.offer not in view.offers:
-            raise StepRefused("the offers are not those of this gate's current round")
+            raise StepRefusedError("the offers are not those of this gate's current round")
 
     def _check_view(self, view: messages.View) -> rules.Round:
         self._check_current(view)
@@ -231,7 +235,7 @@ class Member:
                 and offer.context == self._round.offer.context
                 and keys.is_signed(members[offer.member].gate_key, offer.digest(), offer.signature)
             ):
-                raise StepRefused("an offer is not signed for this round, these members and this model")
+                raise StepRefusedError("an offer is not signed for this round, these members and this model")
             previous = offer.member
         return rules.Round(view)
 
@@ -240,7 +244,7 @@ class Member:
             if member not in current.offers or not keys.is_signed(
                 self.memory.members[member].gate_key, digest, signature
             ):
-                raise StepRefused("a member has signed something else than this gate was shown")
+                raise StepRefusedError("a member has signed something else than this gate was shown")
 
     def _sealed_shares(self) -> dict[int, bytes]:
         secret, offer = self._round.secret, self._round.offer
@@ -264,5 +268,5 @@ class Member:
         try:
             secret = keys.agree(self.memory.sealing_key, self.memory.members[peer].sealing_key)
         except ValueError as error:
-            raise StepRefused("a member's sealing key is invalid") from error
+            raise StepRefusedError("a member's sealing key is invalid") from error
         return AESGCM(keys.derive("sealing", secret, offer.digest(), holder))

@@ -38,7 +38,7 @@ OwnType = Literal["int64", "float32", "float64"]
 Sealed = dict[Index, Annotated[bytes, Field(max_length=2 * shamir.SHARE_BYTES + 16)]]
 
 
-class StepRefused(Exception):
+class StepRefusedError(Exception):
     """A step cannot be taken. The text says why, and holds nothing of an update."""
 
 
@@ -204,13 +204,13 @@ _Parsed = TypeVar("_Parsed", bound=pydantic.BaseModel)
 
 
 def parse(kind: type[_Parsed], text: object) -> _Parsed:
-    """Return a message of this kind from its JSON. Raises: StepRefused."""
+    """Return a message of this kind from its JSON. Raises: StepRefusedError."""
     if not isinstance(text, str) or len(text) > MAXIMUM_CHARACTERS:
-        raise StepRefused(f"the {kind.__name__} of secure aggregation is missing or too long")
+        raise StepRefusedError(f"the {kind.__name__} of secure aggregation is missing or too long")
     try:
         return kind.model_validate_json(text)
     except pydantic.ValidationError as error:
-        raise StepRefused(f"the {kind.__name__} of secure aggregation cannot be read") from error
+        raise StepRefusedError(f"the {kind.__name__} of secure aggregation cannot be read") from error
 
 
 def text_in(header: pb.MessageHeader, name: str = RECORD) -> str | None:
@@ -225,7 +225,7 @@ def attach(header: pb.MessageHeader, message: Message) -> None:
 
 
 def plan_in(header: pb.MessageHeader) -> Plan | None:
-    """Return the hub's plan in a message; None if it has none. Raises: StepRefused."""
+    """Return the hub's plan in a message; None if it has none. Raises: StepRefusedError."""
     text = text_in(header, PLAN_RECORD)
     return None if text is None else parse(Plan, text)
 

@@ -163,19 +163,19 @@ class Masker:
 def layout_of(source: Source) -> npy.Header:
     """Return the type and the shape of an array's bytes.
 
-    Raises: StepRefused unless the bytes are a .npy file of real numbers or booleans.
+    Raises: StepRefusedError unless the bytes are a .npy file of real numbers or booleans.
     """
     try:
         layout = npy.read_header(bytes(codec.slice_of(source, 0, min(len(source), npy.MAXIMUM_HEADER_BYTES))))
     except ValueError:
         layout = None
     if layout is None or layout.dtype.kind not in "fiub" or layout.total_bytes != len(source):
-        raise messages.StepRefused("secure aggregation can add only numpy arrays of real numbers")
+        raise messages.StepRefusedError("secure aggregation can add only numpy arrays of real numbers")
     return layout
 
 
 def blocks(source: Source) -> Iterator[Values]:
-    """Yield the values of a .npy file in C order. Raises: StepRefused."""
+    """Yield the values of a .npy file in C order. Raises: StepRefusedError."""
     layout = layout_of(source)
     start, length = layout.start, BLOCK * layout.dtype.itemsize
     if layout.fortran_order:

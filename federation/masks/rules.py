@@ -112,11 +112,11 @@ class Round:
     def pair_mask(self, member: int, private_key: bytes, partner: int) -> ring.Mask:
         """Return the mask that a member applies for a partner, who applies its opposite.
 
-        Raises: StepRefused.
+        Raises: StepRefusedError.
         """
         try:
             secret = keys.agree(private_key, self.offers[partner].mask_key)
         except ValueError as error:
-            raise messages.StepRefused("a member's mask key is invalid") from error
+            raise messages.StepRefusedError("a member's mask key is invalid") from error
         pair = sorted((member, partner))
         return ring.Mask(keys.derive("pair mask", secret, self.digest, *pair), is_added=member < partner)

@@ -26,7 +26,7 @@ def request(
 def opposite_masks(
     current: rules.Round, arrived: Collection[int], answers: Mapping[int, messages.Shares]
 ) -> list[ring.Mask]:
-    """Return the masks that cancel those in the sum of the arrived updates. Raises: StepRefused."""
+    """Return the masks that cancel those in the sum of the arrived updates. Raises: StepRefusedError."""
     masks = []
     for member in sorted(current.needed(arrived)):
         offer = current.offers[member]
@@ -42,7 +42,7 @@ def opposite_masks(
             partners = current.partners[member].intersection(arrived)
             masks += [current.pair_mask(member, secret, partner) for partner in partners]
         else:
-            raise messages.StepRefused("the gates revealed too few valid shares")
+            raise messages.StepRefusedError("the gates revealed too few valid shares")
     return masks
 
 

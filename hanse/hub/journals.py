@@ -24,7 +24,7 @@ def report(
     try:
         if (directory := _directory(where, keep)) is not None:
             return round_report.document(directory, arrays=arrays)
-    except reader.JournalUnreadable as error:
+    except reader.JournalUnreadableError as error:
         raise Refused(str(error)) from error
 
     with cluster_journal.only_damage_is_failure():
@@ -76,7 +76,7 @@ def _names(journal: Path) -> set[str]:
     """Return the names of a journal's training: NAMESPACE/NAME, NAME, uid."""
     from coordinator.aggregator.journal import reader
 
-    with contextlib.suppress(reader.JournalUnreadable):
+    with contextlib.suppress(reader.JournalUnreadableError):
         facts = reader.read(journal).facts
         training = facts.get("training", "")
         return {training, training.rpartition("/")[2], facts.get("uid", "")} - {""}

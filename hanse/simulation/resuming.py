@@ -123,12 +123,12 @@ def _check_journal(run: Path, checkpoint: checkpoints.Checkpoint, request: check
     try:
         for journal in checkpoint.journals():
             recovery.checked_contents(journal, {})
-    except errors.JournalDamaged as error:
+    except errors.JournalDamagedError as error:
         raise SimulationError(
             f"{run.name} cannot be resumed, because its journal is damaged ({error}); restore that "
             f"directory, or {_new_run(run, request)}"
         ) from error
-    except (errors.JournalUnusable, sqlite3.Error):
+    except (errors.JournalUnusableError, sqlite3.Error):
         pass  # the aggregator decides about its copy
 
 

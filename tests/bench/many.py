@@ -58,7 +58,7 @@ def rounds(
         command = [sys.executable, "-m", crowd.__name__, federation.address, exchange.SERVER_NAME]
         process = subprocess.Popen([*command, str(directory / "clients")], cwd=ROOT)
         try:
-            federation.driver.app_may_start.result(CONNECT_SECONDS)
+            federation.driver.mailbox.app_may_start.result(CONNECT_SECONDS)
             measured = []
             for index in range(1, number + 1):
                 measured.append(_round(federation, names, index))

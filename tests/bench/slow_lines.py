@@ -18,7 +18,7 @@ from typing import Any
 
 from flwr.app import Message
 
-from coordinator.aggregator import service
+from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.flower import messages
@@ -50,7 +50,7 @@ def line(
     defaults: dict[str, Any] = {
         "encoding": training.Encoding.AUTO,
         "clusters": CLUSTERS,
-        "chunk_bytes": service.chunk_bytes(CLUSTERS),
+        "chunk_bytes": exchange_server.chunk_bytes(CLUSTERS),
         "limits": dataclasses.replace(exchange.LIMITS, structure=training.Structure.ANY),
     }
     with (
@@ -148,7 +148,10 @@ def other_models() -> Iterator[Target]:
 
 def fast_line() -> Iterator[Target]:
     model = fine_tuning.weights(30 * MB)
-    with line(0, fine_tuning.tuned, clusters=1, chunk_bytes=service.chunk_bytes(1)) as (federation, _):
+    with line(0, fine_tuning.tuned, clusters=1, chunk_bytes=exchange_server.chunk_bytes(1)) as (
+        federation,
+        _,
+    ):
         for _round in range(2):
             before = sum(federation.progress.bytes_of("zurich"))
             model = fine_tuning.one_round(federation, model)["zurich"]

@@ -28,6 +28,8 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from coordinator.aggregator import hub_messages
+from coordinator.aggregator.driver import app_handle, client_links, core, payloads
+from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import round_rules
 from federation.wire import exchange_call
 
@@ -39,8 +41,7 @@ import pytest
 from flwr.app import Array, Context, Message
 from flwr.supercore.task_identity import TaskIdentity
 
-from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator import progress_collector, service
+from coordinator.aggregator import progress_collector
 from coordinator.aggregator.exchange import client_output, client_sessions, servicer, traffic
 from coordinator.aggregator.journal import database, replay
 from coordinator.aggregator.packages import sending
@@ -102,26 +103,26 @@ def process() -> Iterator[None]:
         yield
 
 
-class RecordingDriver(driver_module.Driver):
+class RecordingDriver(core.Driver):
     """A driver that tells which sessions there are, and whose replies came."""
 
     def __init__(self, *arguments: Any, **options: Any) -> None:
-        self.sessions: dict[int, driver_module.Session] = {}
+        self.sessions: dict[int, client_links.Session] = {}
         self.replied_by: list[int] = []
         super().__init__(*arguments, **options)
 
-    def connected(self, node: int, session: driver_module.Session) -> None:
+    def on_connected(self, node: int, session: client_links.Session) -> None:
         self.sessions[node] = session
-        super().connected(node, session)
+        super().on_connected(node, session)
 
-    def disconnected(self, node: int, session: driver_module.Session) -> None:
+    def on_disconnected(self, node: int, session: client_links.Session) -> None:
         if self.sessions.get(node) is session:
             del self.sessions[node]
-        super().disconnected(node, session)
+        super().on_disconnected(node, session)
 
-    def replied(self, node: int, reply: driver_module.ReceivedReply) -> None:
+    def on_reply(self, node: int, reply: payloads.ReceivedReply) -> None:
         self.replied_by.append(node)
-        super().replied(node, reply)
+        super().on_reply(node, reply)
 
 
 class Client:
@@ -232,7 +233,7 @@ def a_journal(directory: Path | None) -> Iterator[database.Journal]:
 
 
 def a_grid(
-    driver: driver_module.Driver,
+    driver: core.Driver,
     progress: progress_collector.Collector,
     journal: database.Journal,
     prefix: str = "t",
@@ -242,11 +243,11 @@ def a_grid(
     journal.fact("prefix", lambda: prefix)
     journal.replace_fact("prefix", prefix)
     past = call_history.History(journal)
-    past.attach(driver)
+    past.attach(app_handle.AppHandle(driver))
     if "training_observer" not in options:
-        options["training_observer"] = observer.TrainingObserver(progress, driver)
+        options["training_observer"] = observer.TrainingObserver(progress, app_handle.AppHandle(driver))
         options["training_observer"].strategy_runs = True
-    return grid.HanseGrid(driver, progress, past, run=host.make_run(RUN_ID), **options)
+    return grid.HanseGrid(app_handle.AppHandle(driver), progress, past, run=host.make_run(RUN_ID), **options)
 
 
 class Federation:
@@ -338,7 +339,7 @@ class Federation:
             journal=self.journal,
             message_limits=self._message_limits,
             chunk_bytes=self._chunk_bytes,
-            short_wait_seconds=service.short_wait_seconds(self._clusters),
+            short_wait_seconds=exchange_server.short_wait_seconds(self._clusters),
             certified_since=self._certified_since,
             settings=traffic.TrafficSettings(self._encoding, self._is_rounded),
             guest=self.guest,
@@ -351,7 +352,7 @@ class Federation:
         issued = self.authority.issue(aggregator, key=self.guest and self.guest.key)
         self.credentials = issued.directory(self.directory / "aggregator")
         self._server = grpc.aio.server(
-            interceptors=[self.guard], options=service.server_options(self._clusters)
+            interceptors=[self.guard], options=exchange_server.server_options(self._clusters)
         )
         self.exchange.add_to_server(self._server)
         self.port = self._server.add_secure_port("127.0.0.1:0", self.credentials.server_credentials())
@@ -409,7 +410,7 @@ class Federation:
 
         def tell() -> None:
             self.exchange.expect(clusters)
-            self.driver.handle(events.RosterChanged(members, self.driver.now()))
+            self.driver.handle(events.RosterChanged(members, self.driver.clock.now()))
 
         self.on_loop(tell)
 
@@ -439,7 +440,7 @@ class Federation:
 
     def started(self) -> None:
         """Wait until the app may start."""
-        self.driver.app_may_start.result()
+        self.driver.mailbox.app_may_start.result()
 
     # -- what is to be seen ----------------------------------------------------------------------
 
@@ -516,7 +517,7 @@ class Driving:
         self._loop = asyncio.new_event_loop()
         machine = rounds.RoundMachine(f"{NAMESPACE}/{NAME}", rules, 0.0)
         self.clock = 0.0
-        self.driver = driver_module.Driver(
+        self.driver = core.Driver(
             machine,
             self.progress,
             self.journal,
@@ -562,7 +563,7 @@ class Driving:
         self.on_loop(lambda: self.driver.handle(events.RosterChanged(members, self.clock)))
         for cluster in clusters:
             session = self.sessions[cluster] = Session(self, cluster)
-            self.on_loop(functools.partial(self.driver.connected, node(cluster), session))
+            self.on_loop(functools.partial(self.driver.on_connected, node(cluster), session))
 
     def reply(
         self,
@@ -572,7 +573,7 @@ class Driving:
         entry: entries.Received | None = None,
     ) -> None:
         """Let the reply to a message arrive, and `entry` go to the journal. On the event loop only."""
-        sent = self.driver.outgoing(message_id, node(cluster))
+        sent = self.driver.find_request(message_id, node(cluster))
         type_ = sent.header.message_type if sent else "train"
 
         def build(answered: str) -> Message:
@@ -585,10 +586,10 @@ class Driving:
                 lambda entry: Array(entry.dtype, tuple(entry.shape), entry.serialization, b""),
             )  # fmt: skip
 
-        received = driver_module.ReceivedReply(
+        received = payloads.ReceivedReply(
             message_id, verdict or events.Accepted(3), build, (entry, b"") if entry else None
         )
-        self.driver.replied(node(cluster), received)
+        self.driver.on_reply(node(cluster), received)
 
 
 class Session:

@@ -10,6 +10,7 @@ import pytest
 from flwr.app import Array, ArrayRecord, Context, Message, MetricRecord, RecordDict
 from flwr.serverapp import Grid
 
+from coordinator.aggregator.driver import app_handle
 from coordinator.aggregator.serverapp import observer
 from federation.api.training import ModelOutput
 from federation.flower import watch
@@ -21,7 +22,9 @@ class StrategyRun:
 
     def __init__(self, federation: fakes.Federation, output: ModelOutput | None = None) -> None:
         self.federation = federation
-        self.observer = observer.TrainingObserver(federation.progress, federation.driver, output)
+        self.observer = observer.TrainingObserver(
+            federation.progress, app_handle.AppHandle(federation.driver), output
+        )
         self.grid: Grid = fakes.a_grid(
             federation.driver, federation.progress, federation.journal, training_observer=self.observer
         )

@@ -20,8 +20,8 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
-from coordinator.aggregator import driver as drivers
 from coordinator.aggregator import hub_messages, progress_collector
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.exchange import servicer
 from coordinator.aggregator.journal import entries as journal_entries
 from coordinator.aggregator.journal import reader
@@ -102,11 +102,13 @@ class ExchangeServer:
         await self.server.start()
         self.exchange.expect(NODES)
         members = tuple(events.RosterEntry(node, cluster) for cluster, node in NODES.items())
-        self.driver.handle(events.RosterChanged(members, self.driver.now()))
+        self.driver.handle(events.RosterChanged(members, self.driver.clock.now()))
         host.prepare_process(RUN_ID, host.SERVER_NODE_ID)
         past = call_history.History(self.journal)
-        past.attach(self.driver)
-        self.grid = grid.HanseGrid(self.driver, self.progress, past, run=host.make_run(RUN_ID))
+        past.attach(app_handle.AppHandle(self.driver))
+        self.grid = grid.HanseGrid(
+            app_handle.AppHandle(self.driver), self.progress, past, run=host.make_run(RUN_ID)
+        )
         self.peers: list[Peer] = []
         return self
 
@@ -131,13 +133,13 @@ class ExchangeServer:
         await peer.hello()
         # The server sends the welcome before the round machine knows of the session.
         await until(lambda: self.driver.sessions.get(NODES[cluster]) is not before)
-        await asyncio.shield(asyncio.wrap_future(self.driver.app_may_start))
+        await asyncio.shield(asyncio.wrap_future(self.driver.mailbox.app_may_start))
         return peer
 
     def pass_deadline(self) -> None:
         """Let the time be over that a round waits."""
         self.seconds += DEADLINE_SECONDS
-        self.driver.handle(events.TimePassed(self.driver.now()))
+        self.driver.handle(events.TimePassed(self.driver.clock.now()))
 
     def train(self, *clusters: str) -> asyncio.Task[list[Message]]:
         """Send the model to be trained, as a strategy would; the replies come with the task."""
@@ -146,12 +148,12 @@ class ExchangeServer:
     def _train(self, clusters: tuple[str, ...]) -> list[Message]:
         try:
             return self._send_and_receive(clusters)
-        except drivers.TrainingOver as over:
+        except mailbox.TrainingOverError as over:
             raise RuntimeError("the training ended") from over
 
     def _send_and_receive(self, clusters: tuple[str, ...]) -> list[Message]:
-        self.driver.app_may_start.result()  # as the aggregator does: an app that is not there asks nothing
-        self.driver.nodes()
+        self.driver.mailbox.app_may_start.result()  # as the aggregator does: an app that is not there asks nothing
+        app_handle.AppHandle(self.driver).list_nodes()
         arrays = ArrayRecord({name: Array(value) for name, value in MODEL.items()})
         content = RecordDict({"arrays": arrays, "config": ConfigRecord({"server-round": 1})})
         return self.grid.send_and_receive([Message(content, NODES[name], "train") for name in clusters])

@@ -84,7 +84,7 @@ class Scene:
     def never_sends(self, cause: str) -> None:
         self.refuses(cause)
         assert {line.kind for line in self.edge.lines()} == {"Refused"}
-        assert not self.federation.driver.app_may_start.done()
+        assert not self.federation.driver.mailbox.app_may_start.done()
 
     def introduce(self, cluster: str, signing_key: bytes, claimed_key: bytes = b"") -> None:
         introduction = pb.Introduction(gate_key=keys.verifying_key(claimed_key or signing_key))

@@ -12,8 +12,9 @@ import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Error, Message, MetricRecord, RecordDict
 from flwr.serverapp.strategy import FedAvg
 
-from coordinator.aggregator import driver as driver_module
-from coordinator.aggregator import progress_collector, service
+from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import mailbox
+from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events
 from edge_agent.client import config
 from federation.api import reasons, training
@@ -162,7 +163,7 @@ class Frames(progress_collector.Collector):
 @pytest.mark.parametrize("clusters", [2, 32])
 def test_chunks_are_as_long_as_the_number_of_clients_allows(tmp_path: Path, clusters: int) -> None:
     """Both ways, since a chunk of every client is in memory at once; the model is whole all the same."""
-    progress, longest = Frames(), service.chunk_bytes(clusters)
+    progress, longest = Frames(), exchange_server.chunk_bytes(clusters)
     with fakes.Federation(tmp_path, progress=progress, chunk_bytes=longest) as federation:
         federation.expect("zurich")
         federation.client("zurich", adds(1))
@@ -180,15 +181,15 @@ def test_many_clients_have_no_more_in_memory_than_few() -> None:
     gRPC's limits allow, however few there are.
     """
     for clusters in (2, 4, 8, 16, 32):
-        options = dict(service.server_options(clusters))
-        assert clusters * service.chunk_bytes(clusters) == service.CHUNKS_BYTES
+        options = dict(exchange_server.server_options(clusters))
+        assert clusters * exchange_server.chunk_bytes(clusters) == exchange_server.CHUNKS_BYTES
         assert (
             1.5 * 2**20
             <= options["grpc.http2.lookahead_bytes"]
-            <= max(1.5 * 2**20, service.WINDOWS_BYTES / clusters)
+            <= max(1.5 * 2**20, exchange_server.WINDOWS_BYTES / clusters)
         )
-    assert service.chunk_bytes(1) == wire_limits.CHUNK_BYTES
-    assert service.chunk_bytes(1000) == service.SHORTEST_CHUNK_BYTES
+    assert exchange_server.chunk_bytes(1) == wire_limits.CHUNK_BYTES
+    assert exchange_server.chunk_bytes(1000) == exchange_server.SHORTEST_CHUNK_BYTES
 
 
 def test_state_is_kept_between_messages(federation: fakes.Federation) -> None:
@@ -409,11 +410,11 @@ def test_the_end_of_a_training_ends_a_waiting_app(federation: fakes.Federation) 
         pending = pool.submit(federation.grid.send_and_receive, messages(model(1), ("zurich",)))
         federation.until_state("zurich", "Training")
         federation.handle(events.StopAsked("Cancelled", "a user deleted it"))
-        with pytest.raises(driver_module.TrainingOver) as caught:
+        with pytest.raises(mailbox.TrainingOverError) as caught:
             pending.result()
     gate.set()
     assert (caught.value.reason, caught.value.message) == ("Cancelled", "a user deleted it")
-    with pytest.raises(driver_module.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         federation.grid.get_node_ids()
 
 
@@ -444,7 +445,7 @@ def test_a_late_reply_counts_in_the_next_round_if_it_is_acceptable(
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
             pending = pool.submit(federation.grid.send_and_receive, messages(model(1), both), timeout=3600)
             federation.until_state("zurich", "Reported")
-            federation.handle(events.TimePassed(federation.driver.now() + 3601))
+            federation.handle(events.TimePassed(federation.driver.clock.now() + 3601))
             assert sources(pending.result()) == [fakes.node("zurich")]
         gate.set()
         waiting.until(lambda: geneva.confirmed)

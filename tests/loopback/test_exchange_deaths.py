@@ -13,6 +13,7 @@ import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 
 from coordinator.aggregator import driver
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.journal import errors
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history
@@ -246,7 +247,7 @@ def test_a_reply_that_comes_as_the_training_is_suspended_is_there_when_it_goes_o
         first = pool.submit(app)
         assert edge.reached.acquire()
         federation.handle(events.StopAsked("SuspendRequested", "spec.suspend is true"))
-        with pytest.raises(driver.TrainingOver):
+        with pytest.raises(mailbox.TrainingOverError):
             first.result()
         edge.gate.set()
         until(lambda: len(edge.asked) == 1 and edge.files() == ["commit", "state"])  # it has forgotten it
@@ -291,7 +292,7 @@ def test_a_thread_that_comes_late_after_a_restart_finds_its_reply(
         edge.gate.set()
         until(lambda: edge.files().count("reply") == 1)
         federation.dies()
-        with pytest.raises(driver.TrainingOver):
+        with pytest.raises(mailbox.TrainingOverError):
             first.result()
         federation.expect(*clusters)
         federation.on_loop(proxy.thaw)
@@ -342,9 +343,9 @@ def test_what_was_under_way_at_a_divergence_still_comes(
     edge.dies(client)
     federation.dies()
     past = call_history.History(federation.journal, restarts_round=True)
-    past.attach(federation.driver)
+    past.attach(app_handle.AppHandle(federation.driver))
     federation.grid = grids.HanseGrid(
-        federation.driver, federation.progress, past, run=host.make_run(fakes.RUN_ID)
+        app_handle.AppHandle(federation.driver), federation.progress, past, run=host.make_run(fakes.RUN_ID)
     )
     federation.expect("zurich", "geneva")
     edge.start()
@@ -394,7 +395,7 @@ def test_no_message_is_sent_before_the_journal_has_its_batch(tmp_path: Path) -> 
     """Otherwise the next aggregator could give the message's id to another message."""
     with fakes.Driving() as driving, failpoint(tmp_path, "aggregator.journal-sync", "1 EIO"):
         driving.join("zurich")
-        with pytest.raises(errors.JournalUnusable):
+        with pytest.raises(errors.JournalUnusableError):
             driving.grid.send_and_receive([ask(1)])
         assert driving.on_loop(lambda: driving.sessions["zurich"].sent) == []
 

@@ -13,7 +13,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, Context, Message, MetricRecord, RecordDict
 
-from coordinator.aggregator import driver as driver_module
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.journal import disk_space
 from coordinator.aggregator.rounds import events
 from tests.fakes import disks
@@ -116,7 +116,7 @@ def test_a_client_that_leaves_meanwhile_does_not_hold_up_the_rest(disk: disks.Di
             disk.make_room()
             federation.until(lambda: not federation.progress.report().reason)
             federation.handle(events.StopAsked("TrainingEnded", "the test is over"))
-            with pytest.raises(driver_module.TrainingOver):
+            with pytest.raises(mailbox.TrainingOverError):
                 future.result()
 
 
@@ -129,7 +129,7 @@ def test_a_training_may_be_stopped_while_there_is_no_room(disk: disks.Disk) -> N
             future = pool.submit(federation.grid.send_and_receive, ask(8))
             federation.until(lambda: federation.progress.report().reason == "StorageFull")
             federation.handle(events.StopAsked("StopRequested", "enough"))
-            with pytest.raises(driver_module.TrainingOver) as over:
+            with pytest.raises(mailbox.TrainingOverError) as over:
                 future.result()
         assert over.value.reason == "StopRequested"
         disk.make_room()
@@ -143,12 +143,12 @@ def test_no_deadline_runs_while_there_is_no_room() -> None:
             session.holds_back = True
         driver = driving.driver
         with concurrent.futures.ThreadPoolExecutor(1) as pool:
-            driving.on_loop(lambda: driver.room_changed("no room"))
+            driving.on_loop(lambda: driver.on_disk_space("no room"))
             future = pool.submit(driving.grid.send_and_receive, ask(8), timeout=0.05)
             assert driving.sessions["geneva"].arrived.wait()
             driving.clock += 1000.0
             driving.pause(0.1)  # a timer that was set before this one fires before it
             assert not future.done()
-            driving.on_loop(lambda: driver.room_changed(""))
-            with pytest.raises(driver_module.TrainingOver, match="no reply within"):
+            driving.on_loop(lambda: driver.on_disk_space(""))
+            with pytest.raises(mailbox.TrainingOverError, match="no reply within"):
                 future.result()

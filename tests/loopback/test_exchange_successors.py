@@ -15,7 +15,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.journal import database, schema
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import grid as grids
@@ -97,7 +97,7 @@ def dies_while(
         federation.until_lost("zurich")
         assert proxy.cuts == 1
         federation.dies(harm)
-        with pytest.raises(driver.TrainingOver):
+        with pytest.raises(mailbox.TrainingOverError):
             answered.result()
         federation.expect("zurich")
         federation.on_loop(lambda: proxy.lead_to(federation.port))
@@ -294,7 +294,7 @@ def test_a_reply_that_the_disk_does_not_give_back_comes_again(
             first = app.runs()
             assert "Input/output error" in errors.get()
         federation.dies()
-        with pytest.raises(driver.TrainingOver, match="the aggregator died"):
+        with pytest.raises(mailbox.TrainingOverError, match="the aggregator died"):
             first.result()
         federation.expect("zurich")
         federation.on_loop(lambda: proxy.lead_to(federation.port))

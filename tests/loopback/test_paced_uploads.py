@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from flwr.app import Message
 
-from coordinator.aggregator import service
+from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.api.release import Release
@@ -18,7 +18,7 @@ from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of,
 
 MB = 1_000_000
 CLUSTERS = 1000
-CHUNK_BYTES = service.chunk_bytes(CLUSTERS)
+CHUNK_BYTES = exchange_server.chunk_bytes(CLUSTERS)
 RELEASE = Release(arrays=("w", "bias"), maximum_array_bytes="4Mi", reply_interval_seconds=0)
 proxy = fakes.proxy
 edge = gated_edge.edge
@@ -130,6 +130,6 @@ def test_short_confirmations_travel_with_the_next_message(federation):
     federation.started()
     for _ in range(3):
         one_round(federation, weights(100))
-        federation.call(federation.driver.written())
+        federation.call(federation.driver.wait_until_durable())
     assert confirmed_at_message == [0, 1, 2]
     assert len(client.confirmed) == 2

@@ -17,7 +17,7 @@ from flwr.server import strategy as legacy
 from flwr.server.compat.grid_client_proxy import GridClientProxy
 from flwr.serverapp.strategy import FedAvg
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.rounds import events, round_rules
 from coordinator.aggregator.serverapp import observer
 from federation.api import reasons
@@ -43,7 +43,9 @@ class App:
     def __init__(self, federation: fakes.Federation, kind: events.Sender) -> None:
         self.federation, self.kind = federation, kind
         is_legacy = kind is events.Sender.OLDER_API
-        self.observer = observer.TrainingObserver(federation.progress, federation.driver)
+        self.observer = observer.TrainingObserver(
+            federation.progress, app_handle.AppHandle(federation.driver)
+        )
         self.grid = fakes.a_grid(
             federation.driver,
             federation.progress,
@@ -92,7 +94,9 @@ def app(request: pytest.FixtureRequest, federation: fakes.Federation) -> Iterato
 def test_a_quorum_that_is_raised_after_the_start_applies(app: App) -> None:
     app.run()
     app.set_rules(quorum=2)
-    with pytest.raises(driver.TrainingOver, match=r"round 2 .*the ClientApp failed at bonn, kiel") as ended:
+    with pytest.raises(
+        mailbox.TrainingOverError, match=r"round 2 .*the ClientApp failed at bonn, kiel"
+    ) as ended:
         app.run()
     assert ended.value.reason == "ClientAppFailed"
 
@@ -100,7 +104,9 @@ def test_a_quorum_that_is_raised_after_the_start_applies(app: App) -> None:
 def test_no_round_starts_with_too_few_clusters(app: App) -> None:
     app.set_rules(quorum=3)
     app.handle(events.NodeRemoved(fakes.node("kiel"), "ClusterLeft", "", 0))
-    with pytest.raises(driver.TrainingOver, match="2 clusters can take part, quorum is 3, missing kiel"):
+    with pytest.raises(
+        mailbox.TrainingOverError, match="2 clusters can take part, quorum is 3, missing kiel"
+    ):
         app.run()
 
 

@@ -11,7 +11,8 @@ import numpy as np
 import pytest
 from flwr.app import Message
 
-from coordinator.aggregator import driver, service
+from coordinator.aggregator import service
+from coordinator.aggregator.driver import mailbox
 from edge_agent.client import downloads, saved_state
 from edge_agent.gate import local_certificates
 from federation.api import training
@@ -98,7 +99,7 @@ def test_the_next_aggregator_continues_a_difference(federation, proxy, pool, way
             lambda: any(part.position > 8 * MB for part, _ in federation.journal.partial_replies.read())
         )
     federation.dies()
-    assert isinstance(interrupted.exception(), driver.TrainingOver)
+    assert isinstance(interrupted.exception(), mailbox.TrainingOverError)
     before = proxy.carried[way]
     federation.on_loop(lambda: (proxy.lead_to(federation.port), proxy.cut(), proxy.thaw()))
     federation.expect("zurich")
@@ -157,7 +158,7 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     federation.on_loop(lambda: proxy.freeze_after(downward=SOME_CHUNKS_BYTES))
     for values, kind in ((model, "train"), (small, "evaluate"), (small, "train"), (small, "evaluate")):
         assert list(one_round(federation, values, BOTH, kind)) == ["zurich"]
-    federation.call(federation.driver.written())
+    federation.call(federation.driver.wait_until_durable())
     waiting.until(lambda: proxy.is_frozen and geneva.has_a_part)
     if is_cut:
         federation.after("geneva", lambda: (proxy.cut(), proxy.thaw()))
@@ -201,7 +202,7 @@ def test_a_round_closes_while_the_link_is_down(federation, proxy, pool, has_a_pa
     federation.until(lambda: fakes.node("geneva") not in federation.driver.sessions)
     is_down.set()
     assert list(replies.result()) == ["zurich"]
-    federation.call(federation.driver.written())
+    federation.call(federation.driver.wait_until_durable())
 
     federation.on_loop(proxy.thaw)
     federation.until(lambda: fakes.node("geneva") in federation.driver.sessions)

@@ -18,7 +18,7 @@ from flwr.server.workflow import DefaultWorkflow, SecAggPlusWorkflow
 from flwr.serverapp import Grid
 from flwr.serverapp.strategy import FedAvg, QFedAvg, Result
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import mailbox
 from federation.flower import host
 from tests.fakes import exchange as fakes
 from tests.fakes import strategy_runs
@@ -121,7 +121,7 @@ def test_a_result_that_is_not_finite_ends_the_training(run: StrategyRun) -> None
         def start(self, *args: Any, **kwargs: Any) -> Result:
             return Result(arrays=ArrayRecord({"w": Array(np.array([np.nan]))}))
 
-    with pytest.raises(driver.TrainingOver, match="array w that the strategy returned is not finite"):
+    with pytest.raises(mailbox.TrainingOverError, match="array w that the strategy returned is not finite"):
         Broken().start(run.grid, start())
 
 

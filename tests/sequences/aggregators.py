@@ -7,7 +7,8 @@ import math
 import pathlib
 import tempfile
 
-from coordinator.aggregator import config, driver, final_report, progress_collector
+from coordinator.aggregator import config, final_report, progress_collector
+from coordinator.aggregator.driver import app_handle, core, mailbox, payloads
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.rounds import events, machine, round_rules
 from coordinator.aggregator.serverapp import model_saving
@@ -109,7 +110,7 @@ class Aggregator:
             world.loop.time(),
             resumes_in=resumes_in,
         )
-        self.driver = driver.Driver(
+        self.driver = core.Driver(
             self._machine,
             self.progress,
             self.journal,
@@ -117,6 +118,7 @@ class Aggregator:
             clock=world.loop.time,
             wall_clock=world.now,
         )
+        self.handle = app_handle.AppHandle(self.driver)
         self._app = asyncio.create_task(self._run())
 
     @property
@@ -139,10 +141,10 @@ class Aggregator:
             self._app.result()
         if self.volume.is_full != self._was_full:
             self._was_full = self.volume.is_full
-            self.driver.room_changed("The journal's disk is full. Free some." if self._was_full else "")
+            self.driver.on_disk_space("The journal's disk is full. Free some." if self._was_full else "")
         if not self._connect():
             return
-        entry, links, now = self._entry, self._coordinator.aggregators, self.driver.now()
+        entry, links, now = self._entry, self._coordinator.aggregators, self.driver.clock.now()
         if entry.stop not in (None, self._stop):
             self._stop = entry.stop
             self.driver.handle(events.StopAsked(str(entry.stop.reason), entry.stop.message))
@@ -205,7 +207,7 @@ class Aggregator:
         try:
             await self._train()
             finished = final_report.build("AllRoundsDone", "All rounds are done.")
-        except driver.TrainingOver as over:
+        except mailbox.TrainingOverError as over:
             finished = final_report.build(over.reason, over.message)
             if self.driver.unsent_batch:
                 self.journal.rounds[-1].is_unsent = True
@@ -220,22 +222,22 @@ class Aggregator:
         rounds = self.journal.rounds
         if rounds:
             known = [events.RosterEntry(node, name) for node, name in self.journal.clusters.items()]
-            self.driver.resume(known, len(rounds))
+            self.handle.resume(known, len(rounds))
         else:
             self._read_first_model()
-            await self._wait_for(self.driver.app_may_start)
+            await self._wait_for(self.driver.mailbox.app_may_start)
         if rounds and rounds[-1].counted is None:
             await self._play(again=True)
         while len(rounds) < ROUNDS:
             await self._suffer()
-            while len(nodes := self.driver.nodes()) < self.spec.app.run_config["min-nodes"]:
+            while len(nodes := self.handle.list_nodes()) < self.spec.app.run_config["min-nodes"]:
                 await asyncio.sleep(1)
             self.journal.clusters.update(nodes)
             asked = {node: f"{len(rounds) + 1}-{self.journal.number}-{node}" for node, _ in nodes}
             rounds.append(Round(asked, self.world.loop.time()))
             await self._play(again=False)
         self.progress.measured(ROUNDS, "Evaluate", {"accuracy": self.spec.app.run_config["accuracy"]})
-        self.driver.finished()
+        self.handle.finish()
 
     def _read_first_model(self) -> None:
         if (first := self.settings.first_model) is not None:
@@ -243,36 +245,40 @@ class Aggregator:
             if directory / "model.safetensors" in self.world.memory.lost_models:
                 self.world.memory.suffered[self.settings.uid].add("first model lost")
             if not (directory / "model.safetensors").is_file():
-                raise driver.TrainingOver("FirstModelUnusable", f"{first.url} is gone.")
+                raise mailbox.TrainingOverError("FirstModelUnusable", f"{first.url} is gone.")
 
     async def _suffer(self) -> None:
         while self.world.server_fault == "hangs":
-            self.driver.raise_if_over()
+            self.handle.raise_if_over()
             await asyncio.sleep(1)
         if self.world.server_fault == "fails":
-            raise driver.TrainingOver("ServerAppFailed", "The ServerApp raised KeyError; correct the app.")
+            raise mailbox.TrainingOverError(
+                "ServerAppFailed", "The ServerApp raised KeyError; correct the app."
+            )
 
     async def _play(self, *, again: bool) -> None:
         number, current = len(self.journal.rounds), self.journal.rounds[-1]
         message = codec.OutgoingMessage(pb.MessageHeader(message_type="train"), {})
         closed = concurrent.futures.Future()
-        self.driver.push(
-            f"batch-{number}",
-            events.Kind.TRAIN,
-            [
-                driver.Push(message_id, node, 2 * clock.START, message, _nothing)
-                for node, message_id in current.asked.items()
-            ],
-            closed=closed,
-            timeout_seconds=None,
-            waits=True,
-            sender=events.Sender.STRATEGY,
-            round_number=number,
-            again=again,
-            arrived=[
-                (node, driver.ReceivedReply(current.asked[node], verdict, _nothing))
-                for node, verdict in current.replies.items()
-            ],
+        self.handle.push(
+            payloads.Batch(
+                batch_id=f"batch-{number}",
+                kind=events.Kind.TRAIN,
+                pushes=[
+                    payloads.Push(message_id, node, 2 * clock.START, message, _nothing)
+                    for node, message_id in current.asked.items()
+                ],
+                timeout_seconds=None,
+                waits=True,
+                sender=events.Sender.STRATEGY,
+                round=number,
+                is_resent=again,
+                recorded_replies=[
+                    (node, payloads.ReceivedReply(current.asked[node], verdict, _nothing))
+                    for node, verdict in current.replies.items()
+                ],
+            ),
+            closed,
         )
         while not closed.done():
             await asyncio.sleep(1)
@@ -287,7 +293,7 @@ class Aggregator:
     def reply(self, cluster: str, message_id: str, verdict: events.Verdict) -> None:
         node = self.node(cluster)
         entry = entries.Received(message_id=message_id, node=node, verdict=entries.verdict_of(verdict))
-        self.driver.replied(node, driver.ReceivedReply(message_id, verdict, _nothing, (entry, b"")))
+        self.driver.on_reply(node, payloads.ReceivedReply(message_id, verdict, _nothing, (entry, b"")))
 
     def _store_model(self, finished: final_report.Finished, number: int) -> final_report.Finished:
         with tempfile.TemporaryDirectory(dir=self.volume.directory) as work:

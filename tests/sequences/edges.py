@@ -59,7 +59,7 @@ class Client:
     def disconnect(self) -> None:
         aggregator, self.aggregator = self.aggregator, None
         if aggregator is not None and aggregator.is_listening:
-            aggregator.driver.disconnected(aggregator.node(self.edge.name), self)
+            aggregator.driver.on_disconnected(aggregator.node(self.edge.name), self)
 
 
 class Edge:
@@ -225,9 +225,9 @@ class Edge:
             return client.aggregator is not None
         if self._certified_at[uid] < aggregator.settings.certified_since:
             self._end(uid, agent_events.ClientExited(uid, 1, "the client ended: its certificate is revoked"))
-        elif self.name in aggregator.expected and aggregator.driver.over is None:
+        elif self.name in aggregator.expected and aggregator.driver.mailbox.early_end is None:
             client.aggregator = aggregator
-            aggregator.driver.connected(aggregator.node(self.name), client)
+            aggregator.driver.on_connected(aggregator.node(self.name), client)
         return False
 
     def lacks_memory(self, limits) -> bool:

@@ -11,8 +11,8 @@ import collections
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import core
 from coordinator.aggregator.exchange import traffic as traffic_module
 from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
@@ -144,7 +144,7 @@ class Client:
 
 
 class Session:
-    """One open stream. It implements driver.Session.
+    """One open stream. It implements client_links.Session.
 
     paces, short_wait_seconds: see ClientWelcome.
     """
@@ -153,7 +153,7 @@ class Session:
         self,
         client: Client,
         write: Callable[[Sequence[frames.Outgoing]], Any],
-        driver: driver_module.Driver,
+        driver: core.Driver,
         traffic: traffic_module.Traffic,
         *,
         paces: bool,

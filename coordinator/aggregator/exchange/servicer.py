@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 
 from flwr.app import Message
 
-from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import core, payloads
 from coordinator.aggregator.exchange import admission, client_output, client_sessions, traffic
 from coordinator.aggregator.journal import database, disk_space, entries
 from coordinator.aggregator.packages import sending
@@ -68,7 +68,7 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     def __init__(
         self,
-        driver: driver_module.Driver,
+        driver: core.Driver,
         progress: progress_collector.Collector,
         verifier: verification.Verifier,
         *,
@@ -182,7 +182,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         if isinstance(agreed, denials.Denial):
             raise denials.Denied(agreed)
         failpoints.reach("aggregator.hello-heard")
-        await self._driver.admitted(self._node_of(identity.cluster))
+        await self._driver.admission.wait_until_admitted(self._node_of(identity.cluster))
         client = self._client(identity.cluster)
         # First take over partly received replies: a restarted client gets its message again.
         self._feed(client, list)
@@ -195,9 +195,9 @@ class Exchange(pb_grpc.ExchangeServicer):
             short_wait_seconds=self._short_wait_seconds,
         )
         session.traffic.link_up(first.hello)
-        self._driver.greeted(client.node, first.hello.last_settled)
+        self._driver.on_hello(client.node, first.hello.last_settled)
         client.replace(session, first.hello)
-        self._driver.connected(client.node, session)
+        self._driver.on_connected(client.node, session)
         try:
             # The welcome lists replies received on earlier connections, which the client then deletes. So
             # they must be stored first.
@@ -219,13 +219,13 @@ class Exchange(pb_grpc.ExchangeServicer):
                     await reader
         finally:
             session.close()
-            self._driver.disconnected(client.node, session)
+            self._driver.on_disconnected(client.node, session)
 
     async def _written(self, client: client_sessions.Client) -> None:
         """Wait until all complete replies of a client are durable in the journal."""
         if client.checking:  # cancelling this wait must not cancel the checks
             await asyncio.wait(set(client.checking))
-        await self._driver.written()
+        await self._driver.wait_until_durable()
 
     async def _confirm_again(self, client: client_sessions.Client, transfer_id: str) -> None:
         """Tell a client that a repeated reply is stored, so that it can delete it."""
@@ -271,7 +271,9 @@ class Exchange(pb_grpc.ExchangeServicer):
             self._output.write(cluster, failure.output)
         log.error("client app not loadable", cluster=cluster, reason=str(reason), detail=message)
         self._progress.client_log(cluster, failure.log_tail[-progress_collector.LOG_LINES :])
-        self._driver.handle(events.NodeRemoved(self._node_of(cluster), reason, message, self._driver.now()))
+        self._driver.handle(
+            events.NodeRemoved(self._node_of(cluster), reason, message, self._driver.clock.now())
+        )
 
     async def _read(
         self,
@@ -298,7 +300,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                     client.transfer_id = frame.begin.transfer_id
                     client.keep_at = client_sessions.KEPT_EACH_BYTES
                     answered = outbox.answered_by(client.transfer_id) or ""
-                    client.request = self._driver.outgoing(answered, client.node)
+                    client.request = self._driver.find_request(answered, client.node)
                     session.receiving(frame.begin)
                     failpoints.reach("aggregator.reply-begins")
                     self._feed(client, functools.partial(client.incoming.begin, frame.begin))
@@ -308,7 +310,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                     session.traffic.downloaded(frame.received.transfer_id)
                     session.announce_encoding()
                     if client.outbox.received(frame.received):
-                        self._driver.changed()  # the status shows the sent bytes while the client trains
+                        self._driver.request_report()  # the status shows the sent bytes while the client trains
                 case "log":
                     lines = frame.log.lines[-progress_collector.LOG_LINES :]
                     self._progress.client_log(client.cluster, lines)
@@ -349,7 +351,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._journal.when_durable(functools.partial(loop.call_soon_threadsafe, keep))
 
     def _is_expected(self, node: int, transfer_id: str) -> bool:
-        return self._driver.outgoing(outbox.answered_by(transfer_id) or "", node) is not None
+        return self._driver.find_request(outbox.answered_by(transfer_id) or "", node) is not None
 
     def _not_stored(self, client: client_sessions.Client, error: OSError, how: str = "be stored") -> None:
         """End the aggregator. The client keeps an unconfirmed reply and sends it again."""
@@ -407,8 +409,8 @@ class Exchange(pb_grpc.ExchangeServicer):
             text = f"{header.message_id[:100]} says that it answers {header.reply_to_message_id[:100]}"
             refused = _unreadable(client, text)
         else:
-            self._driver.reply_begins(client.node, header)
-            sent = self._driver.outgoing(answered, client.node)
+            self._driver.on_reply_header(client.node, header)
+            sent = self._driver.find_request(answered, client.node)
             try:
                 if sent is None:  # the state machine has the reason, and nothing is written
                     refused = _unreadable(client, "its message is no longer open")
@@ -434,7 +436,7 @@ class Exchange(pb_grpc.ExchangeServicer):
     ) -> None:
         """Check the values of a complete reply outside the event loop, and pass the reply on."""
         message_id = header.reply_to_message_id
-        sent = self._driver.outgoing(message_id, client.node)
+        sent = self._driver.find_request(message_id, client.node)
         if sent is None:  # nothing to compare with, so the state machine decides and the reply is never used
             client.drop(reply)
             self._refuse(client, message_id, _unreadable(client, "it came too late to be checked"))
@@ -469,8 +471,8 @@ class Exchange(pb_grpc.ExchangeServicer):
 
         transfer.checks_seconds = self._progress.recorder.now() - transfer.ended_at
         entry = reply.written(message_id, client.node, verdict, header)
-        received = driver_module.ReceivedReply(message_id, verdict, build, entry, transfer)
-        self._driver.replied(client.node, received)
+        received = payloads.ReceivedReply(message_id, verdict, build, entry, transfer)
+        self._driver.on_reply(client.node, received)
         if self._journal.partial_replies.has_transfer(client.node, header.message_id):
             forget = functools.partial(self._journal.partial_replies.forget, client.node, header.message_id)
             self._journal.when_durable(forget)
@@ -493,9 +495,7 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     def _refuse(self, client: client_sessions.Client, message_id: str, refused: events.Refused) -> None:
         entry = entries.Received(message_id=message_id, node=client.node, verdict=entries.verdict_of(refused))
-        self._driver.replied(
-            client.node, driver_module.ReceivedReply(message_id, refused, _never, (entry, b""))
-        )
+        self._driver.on_reply(client.node, payloads.ReceivedReply(message_id, refused, _never, (entry, b"")))
 
     def _refuse_transfer(self, client: client_sessions.Client, error: codec.WireError) -> None:
         """A reply's bytes are invalid or too many. The refusal becomes the answer to its message."""

@@ -6,7 +6,7 @@ import asyncio
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 
-from coordinator.aggregator import driver as driver_module
+from coordinator.aggregator.driver import core
 from coordinator.aggregator.exchange import bandwidth
 from coordinator.aggregator.rounds import events
 from federation.api import training
@@ -36,7 +36,7 @@ class Traffic:
         self,
         node: int,
         settings: TrafficSettings,
-        driver: driver_module.Driver,
+        driver: core.Driver,
         *,
         is_needed: Callable[[str], bool],
         show: Callable[[events.Transfer | None], None],
@@ -76,7 +76,7 @@ class Traffic:
         return self._settings.encoding is training.Encoding.DIFFERENCES or self._link_meter.is_slow(direction)
 
     def sending(self, together: Sequence[pb.AggregatorFrame | frames.Chunk]) -> None:
-        meter, now = self._link_meter.down, self._driver.now()
+        meter, now = self._link_meter.down, self._driver.clock.now()
         for frame in together:
             if isinstance(frame, frames.Chunk):
                 meter.count(frame, now)
@@ -87,10 +87,10 @@ class Traffic:
 
     def downloaded(self, message_id: str, offset: int | None = None) -> None:
         """The client has this many bytes of a message, or all."""
-        self._report(message_id, self._link_meter.down.advance(message_id, offset, self._driver.now()))
+        self._report(message_id, self._link_meter.down.advance(message_id, offset, self._driver.clock.now()))
 
     def receiving(self, frame: pb.TransferBegin | frames.Chunk) -> None:
-        meter, now = self._link_meter.up, self._driver.now()
+        meter, now = self._link_meter.up, self._driver.clock.now()
         if isinstance(frame, frames.Chunk):
             meter.count(frame, now)
             self._report(
@@ -108,7 +108,7 @@ class Traffic:
     def _report(self, message_id: str, transfer: events.Transfer | None) -> None:
         if transfer is None:
             return
-        self._driver.advanced(self._node, message_id, transfer)
+        self._driver.on_transfer(self._node, message_id, transfer)
         if transfer.is_complete:
             self._update_status()
         elif self._timer is None:
@@ -117,14 +117,14 @@ class Traffic:
     def _update_status(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
-        now = self._driver.now()
+        now = self._driver.clock.now()
         downloads = [
             state for key, state in self._link_meter.down.under_way(now).items() if self._is_needed(key)
         ]
         transfer = next(iter((*self._link_meter.up.under_way(now).values(), *downloads)), None)
         if transfer is not None or self._is_shown:
             self._show(transfer)
-            self._driver.changed()
+            self._driver.request_report()
         self._is_shown = transfer is not None
         loop = asyncio.get_running_loop()
         self._timer = loop.call_later(STATUS_SECONDS, self._update_status) if self._is_shown else None

@@ -63,10 +63,10 @@ class Journal:
         facts: what the journal belongs to, such as the training's uid. A journal with other facts is not
             used.
 
-        Raises: JournalObsolete if it belongs to something else, or the training cannot be resumed from it;
-            JournalOfAnotherApp if only the app differs, and there are entries to resume from;
-            JournalDamaged; lock.Held if another process writes it; DiskFull;
-            JournalUnusable if it has a newer format, or the disk cannot be read or written; OSError.
+        Raises: JournalObsoleteError if it belongs to something else, or the training cannot be resumed from it;
+            JournalOfAnotherAppError if only the app differs, and there are entries to resume from;
+            JournalDamagedError; lock.LockHeldError if another process writes it; DiskFullError;
+            JournalUnusableError if it has a newer format, or the disk cannot be read or written; OSError.
         """
         durable.make_directory(directory, mode=0o700)
         self._directory = directory
@@ -99,8 +99,8 @@ class Journal:
                     threading.Lock(),
                 )
             except sqlite3.Error as error:
-                kind = errors.DiskFull if self.disk_space.is_full(error) else errors.JournalUnusable
-                cause = smb_shares.explain(directory) if kind is errors.JournalUnusable else ""
+                kind = errors.DiskFullError if self.disk_space.is_full(error) else errors.JournalUnusableError
+                cause = smb_shares.explain(directory) if kind is errors.JournalUnusableError else ""
                 raise kind(f"{directory / schema.INDEX}: {error}{cause}") from error
             self._committed = os.open(
                 directory / schema.COMMITTED, os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW, 0o644
@@ -128,7 +128,7 @@ class Journal:
 
         It is not cached, because the attachments of all replies may not fit into memory.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         try:
             with self._reader_lock:
@@ -136,7 +136,7 @@ class Journal:
                 return bytes(rows.fetchone()[0])
         except sqlite3.Error as error:
             self._read_failed(error)
-            raise errors.JournalUnusable(f"the journal cannot be read: {error}") from error
+            raise errors.JournalUnusableError(f"the journal cannot be read: {error}") from error
 
     def when_broken(self, call: Callable[[str], object]) -> None:
         """Set the callback for disk errors. It gets part of a sentence on any thread until `stop_retrying` is
@@ -205,14 +205,14 @@ class Journal:
     def commit(self) -> None:
         """Wait until everything that was appended is durable.
 
-        Raises: JournalUnusable, also if an earlier write has failed.
+        Raises: JournalUnusableError, also if an earlier write has failed.
         """
         self._flushed(lambda: None)
 
     def position(self) -> int:
         """Return the number of the last entry, after everything that was appended is durable.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         return self._flushed(lambda: self._number)
 
@@ -228,8 +228,8 @@ class Journal:
         late_messages: messages whose late replies are still usable or may still arrive, with the type and
             group of the original message.
 
-        Raises: DiskFull, with nothing changed; OSError if the snapshot's arrays cannot be synced. Then
-        its segments are deleted, so that they take no space from entries. JournalUnusable.
+        Raises: DiskFullError, with nothing changed; OSError if the snapshot's arrays cannot be synced. Then
+        its segments are deleted, so that they take no space from entries. JournalUnusableError.
         """
         snapshot_segments = _segments_of([snapshot])
         try:
@@ -240,7 +240,7 @@ class Journal:
             raise
         try:
             self._put(snapshot, attachment, late_messages)
-        except errors.DiskFull:  # after other errors the snapshot may be valid
+        except errors.DiskFullError:  # after other errors the snapshot may be valid
             self.segments.drop(snapshot_segments)
             raise
 
@@ -286,11 +286,11 @@ class Journal:
             self.segments.keep_only(used | unwritten | self.partial_replies.segments())
 
     def fact(self, name: str, make: Callable[[], str]) -> str:
-        """Return a fact, or create and write it if it is missing. Raises: JournalUnusable."""
+        """Return a fact, or create and write it if it is missing. Raises: JournalUnusableError."""
         return self._write_fact("insert or ignore into facts values (?, ?)", name, make())
 
     def replace_fact(self, name: str, value: str) -> str:
-        """Write a new value of a fact, and return it. Raises: JournalUnusable."""
+        """Write a new value of a fact, and return it. Raises: JournalUnusableError."""
         return self._write_fact("insert or replace into facts values (?, ?)", name, value)
 
     def _write_fact(self, statement: str, name: str, value: str) -> str:
@@ -304,7 +304,7 @@ class Journal:
         return self._write(work)
 
     def back_up(self, current_round: int) -> None:
-        """Copy the journal before `cut` removes finished rounds. Raises: JournalUnusable."""
+        """Copy the journal before `cut` removes finished rounds. Raises: JournalUnusableError."""
 
         def work() -> None:
             with self._failures():
@@ -313,7 +313,7 @@ class Journal:
         self._flushed(work)
 
     def cut(self, entries_kept: int) -> None:
-        """Keep only the first `entries_kept` entries in `recovered`. Raises: JournalUnusable."""
+        """Keep only the first `entries_kept` entries in `recovered`. Raises: JournalUnusableError."""
 
         def work() -> None:
             last = self.number_of(entries_kept - 1)
@@ -330,7 +330,7 @@ class Journal:
     def reopen(self, retry: int) -> None:
         """Open the failed phase again, once for each value of `spec.retry`. Call it before the replay.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         if retry == 0 or str(retry) == self.facts.get(schema.RETRY):
             return
@@ -379,7 +379,7 @@ class Journal:
         self._record_dropped()  # if there was no space for it before, there is now
 
     def _record_dropped(self) -> None:
-        with contextlib.suppress(errors.JournalUnusable):
+        with contextlib.suppress(errors.JournalUnusableError):
             self.fact(schema.DROPPED, lambda: "the training is over")
 
     def close(self) -> None:
@@ -391,7 +391,7 @@ class Journal:
                 self._closed = True
             try:
                 self._flush()
-            except errors.JournalUnusable as error:
+            except errors.JournalUnusableError as error:
                 log.warning("journal not closed in order", error=str(error))
         self.start_flush()
         self._thread.join()
@@ -406,7 +406,7 @@ class Journal:
             try:
                 with self._file_lock:
                     return work()
-            except errors.DiskFull:
+            except errors.DiskFullError:
                 if not self._waits_for_space or self._retries_stopped.wait(disk_space.RETRY_SECONDS):
                     raise
 
@@ -427,10 +427,12 @@ class Journal:
         """Write and sync the appended entries. Return the callbacks to call now. The caller holds the file's
         lock.
 
-        Raises: DiskFull, JournalUnusable.
+        Raises: DiskFullError, JournalUnusableError.
         """
         if self._broken is not None:
-            raise errors.JournalUnusable(f"the journal cannot be written: {self._broken}") from self._broken
+            raise errors.JournalUnusableError(
+                f"the journal cannot be written: {self._broken}"
+            ) from self._broken
         with self._lock:
             batch, self._unwritten = self._unwritten, []
             calls, self._waiting = self._waiting, []
@@ -456,7 +458,7 @@ class Journal:
                 failpoints.reach("aggregator.entries-sync")
                 self._connection.execute("commit")
                 failpoints.reach("aggregator.entries-written")
-        except errors.DiskFull as error:
+        except errors.DiskFullError as error:
             with self._lock:
                 self._unwritten[:0], self._waiting[:0] = batch, calls
                 self._unwritten_facts = facts | self._unwritten_facts
@@ -474,9 +476,9 @@ class Journal:
 
     @contextlib.contextmanager
     def _failures(self) -> Iterator[None]:
-        """Convert errors of SQLite and the disk to DiskFull, with nothing changed, or to JournalUnusable.
+        """Convert errors of SQLite and the disk to DiskFullError, with nothing changed, or to JournalUnusableError.
 
-        After JournalUnusable nothing can be written any more.
+        After JournalUnusableError nothing can be written any more.
         """
         try:
             yield
@@ -485,14 +487,14 @@ class Journal:
                 with contextlib.suppress(sqlite3.Error):
                     self._connection.execute("rollback")  # some errors have already done this
                 if not self._connection.in_transaction:
-                    raise errors.DiskFull(f"the journal cannot be written: {error}") from error
+                    raise errors.DiskFullError(f"the journal cannot be written: {error}") from error
             raise self._break(error) from error
         except OSError as error:  # of a sync; then it is unknown what was written
             raise self._break(error) from error
 
-    def _break(self, error: Exception) -> errors.JournalUnusable:
+    def _break(self, error: Exception) -> errors.JournalUnusableError:
         self._broken = error
-        unusable = errors.JournalUnusable(f"the journal cannot be written: {error}")
+        unusable = errors.JournalUnusableError(f"the journal cannot be written: {error}")
         self.fail(str(unusable))
         return unusable
 
@@ -515,11 +517,11 @@ class Journal:
                 self._flush_now.clear()
                 try:
                     calls = self._flush()
-                except errors.DiskFull:
+                except errors.DiskFullError:
                     delay = disk_space.RETRY_SECONDS
                     self._flush_now.set()  # the clock is stopped until it is written
                     continue
-                except errors.JournalUnusable:
+                except errors.JournalUnusableError:
                     continue
             for call in calls:
                 call()

@@ -3,25 +3,25 @@
 from __future__ import annotations
 
 
-class JournalUnusable(Exception):
+class JournalUnusableError(Exception):
     """The journal cannot be read or written now. Its content is kept."""
 
 
-class DiskFull(JournalUnusable):
+class DiskFullError(JournalUnusableError):
     """The disk is full. The data is still to be written."""
 
 
-class JournalObsolete(JournalUnusable):
+class JournalObsoleteError(JournalUnusableError):
     """This training can never use the journal, so a new one may replace it."""
 
 
-class JournalDamaged(JournalUnusable):
+class JournalDamagedError(JournalUnusableError):
     """Durable bytes have changed or are missing. All files are kept, so that users can restore them."""
 
 
-class JournalOfAnotherApp(JournalUnusable):
+class JournalOfAnotherAppError(JournalUnusableError):
     """The journal belongs to this training, but to another version of its app. It is kept."""
 
 
-class JournalGoneError(JournalUnusable):
+class JournalGoneError(JournalUnusableError):
     """The journal lacks the rounds from which a retry was to continue."""

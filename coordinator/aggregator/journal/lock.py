@@ -23,12 +23,12 @@ from federation.system import durable
 LOCK = "lock"
 
 
-class Held(Exception):
+class LockHeldError(Exception):
     """Another process holds the journal's lock. The message is part of a sentence."""
 
 
 def hold(directory: Path) -> int:
-    """Lock a journal for this process. Return a descriptor; closing it releases the lock. Raises: Held,
+    """Lock a journal for this process. Return a descriptor; closing it releases the lock. Raises: LockHeldError,
     OSError.
     """
     descriptor = os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
@@ -37,20 +37,22 @@ def hold(directory: Path) -> int:
     except OSError as error:
         os.close(descriptor)
         if error.errno in (errno.EACCES, errno.EAGAIN):
-            raise Held(f"{directory}: another aggregator of this training writes its journal") from error
+            raise LockHeldError(
+                f"{directory}: another aggregator of this training writes its journal"
+            ) from error
         raise
     return descriptor
 
 
 def empty(directory: Path) -> None:
-    """Delete a journal's content, unless another process is writing it. Raises: Held, OSError."""
+    """Delete a journal's content, unless another process is writing it. Raises: LockHeldError, OSError."""
     with held(directory):
         clear(directory)
 
 
 @contextlib.contextmanager
 def held(directory: Path) -> Iterator[None]:
-    """Hold a journal's lock while the block runs. Raises: Held, OSError."""
+    """Hold a journal's lock while the block runs. Raises: LockHeldError, OSError."""
     descriptor = hold(directory)
     try:
         yield

@@ -25,7 +25,7 @@ class MessageIds:
     def __init__(self, journal: database.Journal, recorded_ids: int) -> None:
         """Choose the prefix of this process. recorded_ids: the highest number in the journal.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         self._journal = journal
         self.last_number = recorded_ids
@@ -45,7 +45,7 @@ class MessageIds:
         return batch_id, [f"{self._prefix}-{self._next_number()}-{node:x}" for node in nodes]
 
     def discard_after(self, number: int) -> None:
-        """Record that the messages above this number will be discarded. Raises: JournalUnusable."""
+        """Record that the messages above this number will be discarded. Raises: JournalUnusableError."""
         self._take_prefix(number)
         self.course = self._journal.replace_fact(schema.PREFIX, self._prefix)
 

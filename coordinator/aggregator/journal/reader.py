@@ -38,7 +38,7 @@ from entries order by number
 """
 
 
-class JournalUnreadable(Exception):
+class JournalUnreadableError(Exception):
     """There is no journal, or it cannot be read at all. The message is part of a sentence."""
 
 
@@ -83,7 +83,7 @@ class Contents:
 
 
 def read(directory: Path) -> Contents:
-    """Read a journal that another process may be writing. Raises: JournalUnreadable."""
+    """Read a journal that another process may be writing. Raises: JournalUnreadableError."""
     index = directory / schema.INDEX
     try:
         with tempfile.TemporaryDirectory(prefix="hanse-journal-") as temporary:
@@ -92,13 +92,13 @@ def read(directory: Path) -> Contents:
             _copy(index, copy)
             journal = _contents(directory, copy, committed)
     except FileNotFoundError as error:
-        raise JournalUnreadable(f"{error.filename or directory}: there is no journal") from error
+        raise JournalUnreadableError(f"{error.filename or directory}: there is no journal") from error
     except OSError as error:
-        raise JournalUnreadable(f"{error.filename or directory}: {error.strerror or error}") from error
+        raise JournalUnreadableError(f"{error.filename or directory}: {error.strerror or error}") from error
     except sqlite3.Error as error:
-        raise JournalUnreadable(f"{index}: {error}") from error
+        raise JournalUnreadableError(f"{index}: {error}") from error
     if not journal.facts and not journal.lines:
-        raise JournalUnreadable(f"{index}: {journal.broken or 'it is empty'}")
+        raise JournalUnreadableError(f"{index}: {journal.broken or 'it is empty'}")
     return journal
 
 
@@ -124,7 +124,7 @@ def _copy(index: Path, to: Path) -> None:
             shutil.copyfile(log, log_copy)
         if _epoch(index, log) == before:
             return
-    raise JournalUnreadable(f"{index}: it is written to faster than it can be read; try again")
+    raise JournalUnreadableError(f"{index}: it is written to faster than it can be read; try again")
 
 
 def _log_of(index: Path) -> Path:

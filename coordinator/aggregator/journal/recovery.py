@@ -32,15 +32,15 @@ def checked_contents(directory: Path, facts: Mapping[str, str]) -> reader.Conten
     if difference is not None:
         why = f"the journal's {difference} is {journal.facts[difference]}"
         is_needed = difference == "app" and journal.lines and not is_over
-        kind = errors.JournalOfAnotherApp if is_needed else errors.JournalObsolete
+        kind = errors.JournalOfAnotherAppError if is_needed else errors.JournalObsoleteError
         raise kind(f"{why}, and this aggregator's is {facts[difference]}")
     if is_over and journal.missing_segments():
-        raise errors.JournalObsolete("the training was over, and its replies are gone")
+        raise errors.JournalObsoleteError("the training was over, and its replies are gone")
     _refuse(directory, damage.in_arrays(journal))
     return journal
 
 
 def _refuse(directory: Path, findings: Iterable[damage.Damage]) -> None:
     for finding in findings:
-        kind = errors.JournalUnusable if finding.may_be_intact else errors.JournalDamaged
+        kind = errors.JournalUnusableError if finding.may_be_intact else errors.JournalDamagedError
         raise kind(f"{directory}: {finding.description}")

@@ -27,7 +27,7 @@ def remove(directory: Path, uid: str) -> bool:
 
     A directory whose name is not the uid may by now belong to another training with the same name.
 
-    Raises: lock.Held, OSError.
+    Raises: lock.LockHeldError, OSError.
     """
     if not directory.is_dir():
         return False
@@ -47,7 +47,7 @@ def _uid_of(directory: Path) -> str:
 
     try:
         return reader.read(directory).facts.get("uid", "")
-    except reader.JournalUnreadable:
+    except reader.JournalUnreadableError:
         return ""
 
 
@@ -60,7 +60,7 @@ def main() -> int:
         try:
             if remove(directory, uid):
                 log.info("journal of a deleted training removed", path=str(directory))
-        except lock.Held as error:
+        except lock.LockHeldError as error:
             if time.monotonic() > until:
                 log.error("journal not removed", error=str(error))
                 return 1

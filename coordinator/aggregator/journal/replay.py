@@ -37,7 +37,7 @@ _MAXIMUM_REPEATS_WITH_THREADS = 16
 """The same if other threads send. Flower's older API asks six times between two phases without waiting."""
 
 
-class Diverged(Exception):
+class DivergedError(Exception):
     """The app did something else than before. The message says what, as part of a sentence.
 
     position: of the first entry that is no longer valid, counted from 0.
@@ -194,20 +194,20 @@ class Replay:
 
         may_grow: whether the start may have had fewer rounds before.
 
-        Raises: Diverged.
+        Raises: DivergedError.
         """
         at = self._snapshots.get(start)
         if at is None:
             return None
         if rounds < at.entry.rounds or (rounds > at.entry.rounds and not may_grow):
             difference = f"start {start} of a strategy is to have {rounds} rounds"
-            raise Diverged(f"{difference} where it had {at.entry.rounds} before", at.position)
+            raise DivergedError(f"{difference} where it had {at.entry.rounds} before", at.position)
         self._position = max(self._position, at.position)
         return at.entry
 
-    def differs(self, start: int, how: str) -> Diverged:
+    def differs(self, start: int, how: str) -> DivergedError:
         """Return the error for a start whose objects have another structure than those in the snapshot."""
-        return Diverged(f"in start {start} of a strategy {how}", self._snapshots[start].position)
+        return DivergedError(f"in start {start} of a strategy {how}", self._snapshots[start].position)
 
     @property
     def over(self) -> bool:
@@ -238,7 +238,7 @@ class Replay:
         return [message for message in pushed.messages if message.message_id not in self._fetched]
 
     def nodes(self, *, main: bool, in_phases: bool = False) -> tuple[entries.Node, ...] | None:
-        """Return the nodes that the app received at this call; None if the call is live. Raises: Diverged."""
+        """Return the nodes that the app received at this call; None if the call is live. Raises: DivergedError."""
         if not main:
             return None if self.over else self._nodes_before(self._next_position())
         if in_phases and self._pushed and self._pushed[0].position == self._next_position():
@@ -257,7 +257,7 @@ class Replay:
         return entry.nodes
 
     def push(self, calls: Sequence[Call], *, main: bool, in_phases: bool = False) -> Batch | None:
-        """Return the batch that the app sent at this call; None if the call is live. Raises: Diverged."""
+        """Return the batch that the app sent at this call; None if the call is live. Raises: DivergedError."""
         fingerprints = [(call.node, call.fingerprint) for call in calls]
         if main:
             if not self._main:
@@ -266,7 +266,7 @@ class Replay:
             if not isinstance(pushed, entries.Pushed):
                 raise self._diverged("sends messages")
             if _fingerprints(pushed) != fingerprints:
-                raise Diverged(self._difference(pushed, fingerprints), self._main[0].not_repeated)
+                raise DivergedError(self._difference(pushed, fingerprints), self._main[0].not_repeated)
             self._answered(self._main.popleft().position)
             self._omitted_repeats = 0
         else:
@@ -283,7 +283,7 @@ class Replay:
 
     def pull(self, message_ids: Collection[str], *, main: bool) -> tuple[entries.Outcome, ...] | None:
         """Return the replies that the app fetched for these messages; None if the call is live. Raises:
-        Diverged.
+        DivergedError.
         """
         requested_ids = set(message_ids)
         if main and self._main:
@@ -303,10 +303,10 @@ class Replay:
         return recorded.entry.outcomes
 
     def finish(self) -> None:
-        """An app that works in phases has returned. Raises: Diverged if it went further before."""
+        """An app that works in phases has returned. Raises: DivergedError if it went further before."""
         if self._pushed:
             pushed = self._pushed[0]
-            raise Diverged(
+            raise DivergedError(
                 f"the ServerApp returns where it sent {_title(pushed.entry)} before", pushed.position
             )
 
@@ -321,7 +321,7 @@ class Replay:
         recorded: _Recorded[entries.Pushed] | None,
         fingerprints: list[tuple[int, str]],
     ) -> None:
-        """Check a call of a thread against its phase. recorded: its equal there. Raises: Diverged."""
+        """Check a call of a thread against its phase. recorded: its equal there. Raises: DivergedError."""
         if recorded is not None:
             while self._main and self._main[0].position < recorded.position and _asks(self._main[0].entry):
                 self._main.popleft()  # the app has asked for the nodes less often than before
@@ -329,11 +329,11 @@ class Replay:
         nodes = [node for node, _ in fingerprints]
         for at in phase:
             if [message.node for message in at.entry.messages] == nodes:
-                raise Diverged(self._difference(at.entry, fingerprints), phase[0].position)
+                raise DivergedError(self._difference(at.entry, fingerprints), phase[0].position)
         # The earlier process may have ended before all threads of its last phase had sent.
         if self._main or len(phase) < len(self._pushed):
             difference = f"call {self.calls + 1} of the ServerApp sends to {self._name_of(nodes[0])}"
-            raise Diverged(f"{difference}, to which it sent nothing there before", self._next_position())
+            raise DivergedError(f"{difference}, to which it sent nothing there before", self._next_position())
 
     def _next_position(self) -> int:
         """Return the position of the first call that is not answered. There must be one."""
@@ -353,10 +353,10 @@ class Replay:
         self.calls += 1
         self._position = max(self._position, position)
 
-    def _diverged(self, does: str) -> Diverged:
+    def _diverged(self, does: str) -> DivergedError:
         did = _PAST_ACTIONS[type(self._main[0].entry)]
         difference = f"call {self.calls + 1} of the ServerApp {does} where it {did} before"
-        return Diverged(difference, self._main[0].not_repeated)
+        return DivergedError(difference, self._main[0].not_repeated)
 
     def _difference(self, pushed: entries.Pushed, fingerprints: list[tuple[int, str]]) -> str:
         before = _fingerprints(pushed)

@@ -24,7 +24,7 @@ _NOT_RESUMED = (
 def document(directory: Path, *, arrays: bool) -> dict[str, Any]:
     """Return the whole description of a journal as JSON values. arrays: check the bytes of arrays too.
 
-    Raises: reader.JournalUnreadable.
+    Raises: reader.JournalUnreadableError.
     """
     journal = reader.read(directory)
     findings = [*damage.in_facts(journal.facts), *damage.in_index(journal)]

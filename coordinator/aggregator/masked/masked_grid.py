@@ -14,7 +14,7 @@ from typing import NoReturn, TypeVar
 
 from flwr.app import Message, RecordDict
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.journal import entries, masked_attempts, replay
 from coordinator.aggregator.masked import rounding, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
@@ -74,7 +74,7 @@ class MaskedGrid(grid.HanseGrid):
     """The last attempt, until it has succeeded with all of its clusters or the app has gone on."""
 
     def fix_members(self, plain_ids: int = 0) -> None:
-        """Ask the gates of the connected clusters for their keys. Raises: TrainingOver.
+        """Ask the gates of the connected clusters for their keys. Raises: TrainingOverError.
 
         plain_ids: how many messages an aggregator of release 0.2.0 has sent. Their replies get no
             placeholders, because the app must compute the same bits again.
@@ -122,11 +122,11 @@ class MaskedGrid(grid.HanseGrid):
         self._has_flowers_aggregation = strategies.has_flowers_aggregation(strategy)
 
     def check_result(self, records: Mapping[str, object]) -> None:
-        """Judge these records and the app's declared model. Raises: TrainingOver."""
+        """Judge these records and the app's declared model. Raises: TrainingOverError."""
         state = RecordDict() if self._observer.context is None else self._observer.context.state
         try:
             self.supervisor.shown({**records, observer.MODEL_KEY: state.get(observer.MODEL_KEY)})
-        except driver.TrainingOver:
+        except mailbox.TrainingOverError:
             state.pop(observer.MODEL_KEY, None)  # it would be stored as the model of the finished rounds
             raise
 
@@ -183,7 +183,7 @@ class MaskedGrid(grid.HanseGrid):
             attempt = self._attempt = _Attempt(phase.number, timeout)
             try:
                 replies = self._masked_round(phase, attempt)
-            except messages.StepRefused as refusal:
+            except messages.StepRefusedError as refusal:
                 self._give_up(attempt, str(refusal))
             if sum(not reply.has_error() for reply in replies) == len(phase.sent):
                 self._attempt = None
@@ -239,7 +239,7 @@ class MaskedGrid(grid.HanseGrid):
             flower_messages.set_message_id(message, f"unsent-{phase.number}-{message.metadata.dst_node_id:x}")
         self._record_absent(phase, attempt)
         if len(offered) < gate_terms.MINIMUM_MEMBERS:
-            raise messages.StepRefused(
+            raise messages.StepRefusedError(
                 f"it needs {gate_terms.MINIMUM_MEMBERS} clusters, and has {len(offered)}"
             )
         current = rules.Round(messages.View(offers=tuple(answer.offer for answer in offered.values())))
@@ -258,7 +258,7 @@ class MaskedGrid(grid.HanseGrid):
         arrived = self._summable(attempt, current, readable)
         errors = self._errors(phase, attempt, received)
         if not arrived:
-            raise messages.StepRefused("too few updates of members that know each other have arrived")
+            raise messages.StepRefusedError("too few updates of members that know each other have arrived")
         if trains and len(arrived) < len(phase.sent) and not self._history.is_replaying:
             for node in nodes - {self._member_nodes[member] for member in arrived}:
                 attempt.fail(node, _NO_REPLY)
@@ -280,7 +280,7 @@ class MaskedGrid(grid.HanseGrid):
                     lambda member, answer: self._has_signed(member, digest, answer.signature),
                 )
         if lacking := current.shortfall(arrived, signatures):
-            raise messages.StepRefused(
+            raise messages.StepRefusedError(
                 f"{len(signatures)} gates have signed, {len(signatures) + lacking} must"
             )
 
@@ -316,7 +316,7 @@ class MaskedGrid(grid.HanseGrid):
         if other_questions or len(nodes) < len(headers):
             strategies.refuse_messages("The ServerApp does not send one model and one config to all clusters")
         if len(nodes) < gate_terms.MINIMUM_MEMBERS or not nodes <= set(self._member_nodes):
-            raise messages.StepRefused(
+            raise messages.StepRefusedError(
                 f"it needs {gate_terms.MINIMUM_MEMBERS} members, and the ServerApp asked "
                 f"{len(nodes & set(self._member_nodes))} of the {len(self._members)} to train"
             )
@@ -353,7 +353,7 @@ class MaskedGrid(grid.HanseGrid):
                     answers[member], attempt.answers[member] = answer, reply
                 else:
                     attempt.fail(self._member_nodes[member], "its gate's signature is invalid")
-            except messages.StepRefused as refusal:
+            except messages.StepRefusedError as refusal:
                 attempt.fail(self._member_nodes[member], str(refusal))
         for member in requests.keys() - answers.keys():
             attempt.fail(self._member_nodes[member], _NO_REPLY, instructions.MESSAGE_EXPIRED)
@@ -377,7 +377,7 @@ class MaskedGrid(grid.HanseGrid):
         for member, reply in self._with_content(attempt, received):
             try:
                 readable[member] = updates.read(reply, sent, current, self._members[member].gate_key)
-            except messages.StepRefused as refusal:
+            except messages.StepRefusedError as refusal:
                 self._refuse(attempt, member, str(refusal))
         return readable
 

@@ -157,7 +157,7 @@ def _counterpart(joint: placeholders.Joint, arrays: Arrays) -> Array | None:
 
 
 def _has_numbers(array: Array, shape: tuple[int, ...]) -> bool:
-    with contextlib.suppress(messages.StepRefused):
+    with contextlib.suppress(messages.StepRefusedError):
         return ring.layout_of(flower_arrays.bytes_of(array)).shape == shape
     return False
 

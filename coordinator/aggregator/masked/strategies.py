@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from flwr.serverapp import strategy as flowers
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.updates import checks
 from federation.api import reasons
 
@@ -32,7 +32,7 @@ _WITHOUT_MASKS = "or leave out spec.privacy.secureAggregation"
 def check(strategy: object) -> None:
     """Refuse a strategy that needs single updates.
 
-    Raises: TrainingOver, also for a wrapper around such a strategy.
+    Raises: TrainingOverError, also for a wrapper around such a strategy.
     """
     name = type(strategy).__name__
     if has_flowers_aggregation(strategy) and isinstance(strategy, _NEED_SINGLE_UPDATES):
@@ -50,7 +50,7 @@ def has_flowers_aggregation(strategy: object) -> bool:
 
 
 def refuse(cause: str) -> NoReturn:
-    raise driver.TrainingOver(
+    raise mailbox.TrainingOverError(
         reasons.TrainingReason.SINGLE_UPDATES_NEEDED,
         f"{cause}, but secure aggregation gives only the average of a whole round; start from the result of "
         f"FedAvg or Flower's aggregate_arrayrecords, {_WITHOUT_MASKS}",
@@ -58,7 +58,7 @@ def refuse(cause: str) -> NoReturn:
 
 
 def refuse_messages(cause: str) -> NoReturn:
-    raise driver.TrainingOver(
+    raise mailbox.TrainingOverError(
         reasons.TrainingReason.SINGLE_UPDATES_NEEDED,
         f"{cause}, but secure aggregation gives only the average of a whole round; use FedAvg, FedProx or "
         f"FedAdam of flwr.serverapp.strategy, {_WITHOUT_MASKS}",
@@ -66,7 +66,7 @@ def refuse_messages(cause: str) -> NoReturn:
 
 
 def refuse_for_sum(cause: str) -> NoReturn:
-    raise driver.TrainingOver(
+    raise mailbox.TrainingOverError(
         reasons.TrainingReason.SINGLE_UPDATES_NEEDED,
         f"{cause}, but secure aggregation gives only its sum; let the clients apply any weights and add the "
         f"replies up, {_WITHOUT_MASKS}",

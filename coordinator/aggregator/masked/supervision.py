@@ -42,7 +42,7 @@ class _Reading:
 
 
 class Supervisor:
-    """For one training. Its methods raise TrainingOver, on the app's thread."""
+    """For one training. Its methods raise TrainingOverError, on the app's thread."""
 
     def __init__(self, *, is_resumed: bool = False) -> None:
         self._lock = threading.RLock()

@@ -55,7 +55,7 @@ class Update:
 
 
 def answer_in(reply: Message, kind: type[_Answer]) -> _Answer:
-    """Return the answer of secure aggregation in a reply. Raises: StepRefused."""
+    """Return the answer of secure aggregation in a reply. Raises: StepRefusedError."""
     record = reply.content.get(messages.RECORD) if reply.has_content() else None
     return messages.parse(kind, None if record is None else record.get(messages.FIELD))
 
@@ -71,12 +71,12 @@ def capability_in(reply: Message) -> messages.Capability:
 def read(reply: Message, sent: codec.OutgoingMessage, current: rules.Round, gate_key: bytes) -> Update:
     """Check a masked reply against the message that it answers, and return its update.
 
-    Raises: StepRefused.
+    Raises: StepRefusedError.
     """
     plan = messages.plan_in(sent.header)
     receipt = answer_in(reply, messages.Receipt if plan is None else messages.PlannedReceipt)
     if not keys.is_signed(gate_key, current.digest, receipt.signature):
-        raise messages.StepRefused("its update was not masked for this round")
+        raise messages.StepRefusedError("its update was not masked for this round")
     received = {
         (record, name): flower_arrays.bytes_of(array)
         for record, arrays in reply.content.array_records.items()
@@ -89,7 +89,7 @@ def read(reply: Message, sent: codec.OutgoingMessage, current: rules.Round, gate
     for slot in slots:
         layout = ring.layout_of(received[slot.record, slot.name])
         if (layout.dtype, layout.shape) != (slot.scale.dtype, slot.shape):
-            raise messages.StepRefused(f"its array {slot.name[:100]} is not masked")
+            raise messages.StepRefusedError(f"its array {slot.name[:100]} is not masked")
     return Update(reply, receipt, {slot: received[slot.record, slot.name] for slot in slots})
 
 
@@ -106,7 +106,7 @@ def _sent_slots(
     entries = ((record.name, entry) for record in sent.header.records for entry in record.arrays.entries)
     for position, (record, entry) in enumerate(entries):
         if (record, entry.name) not in received:
-            raise messages.StepRefused(f"its reply lacks array {entry.name[:100]}")
+            raise messages.StepRefusedError(f"its reply lacks array {entry.name[:100]}")
         if position not in masked:
             continue
         model = sent.arrays[entry.digest]
@@ -133,7 +133,7 @@ def _own_slots(
     of_model, model_records = {(slot.record, slot.name) for slot in model}, {slot.record for slot in model}
     own_names = [names for names in received if names not in of_model]
     if len(own_names) != len(own_types):
-        raise messages.StepRefused("its reply has arrays that are not masked")
+        raise messages.StepRefusedError("its reply has arrays that are not masked")
     slots = []
     for (record, name), own_type in zip(own_names, own_types, strict=True):
         shape, is_whole = ring.layout_of(received[record, name]).shape, own_type == "int64"

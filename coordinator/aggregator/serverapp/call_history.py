@@ -18,7 +18,7 @@ from typing import NoReturn, TypeVar
 from flwr.app import Array, Message
 
 from coordinator.aggregator import client_ledger
-from coordinator.aggregator import driver as driver_module
+from coordinator.aggregator.driver import app_handle, payloads
 from coordinator.aggregator.journal import (
     backups,
     database,
@@ -92,7 +92,7 @@ class History:
             if isinstance(entry, entries.Received)
         }
         self._late = _late_in(journal_entries)
-        self._late_pushes: dict[str, driver_module.Push] = {}
+        self._late_pushes: dict[str, payloads.Push] = {}
         self.resumes = not self._replay.empty
         """Whether there was an earlier process."""
         self.recorded_ids = self._replay.messages
@@ -131,14 +131,14 @@ class History:
         """Whether an earlier process made more calls than the app has made until now."""
         return not self._live and not self._replay.over
 
-    def attach(self, driver: driver_module.Driver) -> None:
+    def attach(self, driver: app_handle.AppHandle) -> None:
         """Set the driver. Clients are admitted at once if there is nothing to replay."""
         self._driver = driver
         driver.use_ledger(
             client_ledger.ClientLedger(self._journal.facts, self._journal.append_fact, self._ids)
         )
         if self._admitted:
-            driver.admit()
+            driver.admit_clients()
 
     # -- the app's calls -------------------------------------------------------------------------
 
@@ -153,7 +153,7 @@ class History:
         if node_entries is None:
             aside = not main and not _waits_for_clients(self._main)
             node_entries = tuple(
-                entries.Node(node=node, cluster=name) for node, name in self._driver.nodes(aside=aside)
+                entries.Node(node=node, cluster=name) for node, name in self._driver.list_nodes(aside=aside)
             )
             self._write_nodes(node_entries, main)
             self._admit()
@@ -183,7 +183,7 @@ class History:
         """Keep other threads from discarding entries between `batch` and `reply`."""
         return self._lock
 
-    def replayed(self, pushes: Mapping[str, driver_module.Push]) -> None:
+    def replayed(self, pushes: Mapping[str, payloads.Push]) -> None:
         """A batch was answered from the journal. Remember its messages if clients may still answer them."""
         with self._lock:
             self._late_pushes.update((key, push) for key, push in pushes.items() if key in self._late)
@@ -207,7 +207,9 @@ class History:
         try:
             # Earlier decisions become final when clients act on these messages.
             self._journal.commit()
-        except errors.JournalUnusable:  # the training is over; before that, the call waits for disk space
+        except (
+            errors.JournalUnusableError
+        ):  # the training is over; before that, the call waits for disk space
             self._driver.raise_if_over()
             raise
         failpoints.reach("aggregator.batch-written")
@@ -236,7 +238,7 @@ class History:
                 return list(recorded), []
             self._go_live()
         self._admit()
-        fetched = self._driver.collect(requested_ids)
+        fetched = self._driver.fetch_results(requested_ids)
         if fetched:
             fetched.sort(key=lambda reply: reply.message.metadata.src_node_id)
             outcomes = tuple(reply.outcome for reply in fetched)
@@ -334,7 +336,7 @@ class History:
 
         under_way: as for `can_snapshot`, in the order in which they are sent.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         snapshot = entries.Snapshot(
             start=place.start,
@@ -351,7 +353,7 @@ class History:
             if under_way is None
             else tuple(self._under_way[message_id] for message_id in under_way),
         )
-        return snapshot, self._driver.kept()
+        return snapshot, self._driver.list_late_messages()
 
     def array_at(
         self, attachment: bytes, place: entries.StoredArray, dtype: str, shape: tuple[int, ...], stype: str
@@ -373,7 +375,7 @@ class History:
     def _recorded(self, ask: Callable[[], _Answer | None]) -> _Answer | None:
         try:
             return ask()
-        except replay.Diverged as error:
+        except replay.DivergedError as error:
             difference = f"After a restart, {error}. {WHY}"
             if not self._restarts_round:
                 self._driver.end(reasons.TrainingReason.RESUME_DIVERGED, f"{difference} {ENDS}")
@@ -424,11 +426,11 @@ class History:
         finally:
             self._lock.release()
 
-    def _late_messages(self) -> list[driver_module.Late]:
+    def _late_messages(self) -> list[payloads.LateMessage]:
         self._late_pushes.update((reply.message_id, _as_sent(reply)) for reply in self._replay.late)
         late_pushes = ((self._late_pushes.get(key), late) for key, late in self._late.items())
         return [
-            driver_module.Late(
+            payloads.LateMessage(
                 push,
                 late.round,
                 None if late.reply is None else self.received(late.reply, push.outgoing.header)[1],
@@ -441,7 +443,7 @@ class History:
         """Admit clients once every open batch was sent again."""
         if not self._admitted and self._replay.over:
             self._admitted = True
-            self._driver.admit()
+            self._driver.admit_clients()
 
     def _write_nodes(self, nodes: tuple[entries.Node, ...], main: bool) -> None:
         if main or nodes != self._last_nodes:
@@ -452,12 +454,10 @@ class History:
         replies = (self._replay.received(message.message_id) for message in pushed.messages)
         return {reply.message_id: reply for reply in replies if reply is not None}
 
-    def received(
-        self, entry: entries.Received, sent: pb.MessageHeader
-    ) -> tuple[int, driver_module.ReceivedReply]:
+    def received(self, entry: entries.Received, sent: pb.MessageHeader) -> tuple[int, payloads.ReceivedReply]:
         """Return a reply that was received before a restart, for the driver, with its node."""
         verdict = entries.event_of(entry.verdict)
-        return entry.node, driver_module.ReceivedReply(
+        return entry.node, payloads.ReceivedReply(
             entry.message_id, verdict, lambda answered: self._build_reply(entry, sent, answered)
         )
 
@@ -480,7 +480,7 @@ class History:
 
     def report_damage(self, why: str) -> NoReturn:
         self._on_damage(why)
-        raise errors.JournalDamaged(why)
+        raise errors.JournalDamagedError(why)
 
 
 _Answer = TypeVar("_Answer")
@@ -503,7 +503,7 @@ def _late_in(journal_entries: Iterable[tuple[entries.Any, int]]) -> dict[str, la
     return {late.message_id: late for late in late_replies.waiting(entry for entry, _ in journal_entries)}
 
 
-def _as_sent(reply: entries.KeptReply) -> driver_module.Push:
+def _as_sent(reply: entries.KeptReply) -> payloads.Push:
     """Return the part of a message that is needed to give its late reply to the app."""
 
     def error(code: int, reason: str) -> Message:
@@ -512,7 +512,7 @@ def _as_sent(reply: entries.KeptReply) -> driver_module.Push:
     header = pb.MessageHeader(
         message_id=reply.message_id, message_type=reply.message_type, group_id=reply.group_id
     )
-    return driver_module.Push(reply.message_id, reply.node, 0.0, codec.OutgoingMessage(header, {}), error)
+    return payloads.Push(reply.message_id, reply.node, 0.0, codec.OutgoingMessage(header, {}), error)
 
 
 def fingerprint(header: pb.MessageHeader) -> str:

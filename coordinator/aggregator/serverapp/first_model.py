@@ -36,7 +36,7 @@ _SUFFIX = ".safetensors"
 _SHOWN_NAMES = 5
 
 
-class Unusable(Exception):
+class UnusableModelError(Exception):
     """The training cannot start with this model. The text is one sentence with the next step."""
 
 
@@ -58,7 +58,7 @@ def open_copy(first_model: aggregator_config.FirstModel | None, beside: pathlib.
 
     first_model: None if an earlier aggregator has made the copy, and the model no longer exists.
 
-    Raises: Unusable.
+    Raises: UnusableModelError.
     """
     place = beside / DIRECTORY
     title = "" if first_model is None else first_model.training or first_model.name or first_model.url
@@ -71,12 +71,12 @@ def open_copy(first_model: aggregator_config.FirstModel | None, beside: pathlib.
         arrays = stored_models.read_arrays(place / stored_models.MODEL, card)
         origin = json.loads((place / ORIGIN).read_bytes())
     except FileNotFoundError as error:
-        raise Unusable(
+        raise UnusableModelError(
             f"spec.model.from: the model of {title} no longer exists in its store; name another one"
         ) from error
     except (OSError, ValueError, model_store.BlobError) as error:
         which = f"the model of {title}" if title else "the model"
-        raise Unusable(f"spec.model.from: {which} cannot be read: {error}") from error
+        raise UnusableModelError(f"spec.model.from: {which} cannot be read: {error}") from error
     return Copy(stored_models.StoredModel(arrays, card), origin)
 
 
@@ -134,7 +134,7 @@ class FirstModel:
         An app may start several strategies. Each one that would start with the app's first model starts with
         this one. The others continue with a result of the app.
 
-        Raises: Unusable.
+        Raises: UnusableModelError.
         """
         digests = [(name, flower_messages.digest_of(array)) for name, array in app_model.items()]
         with self._lock:
@@ -150,11 +150,11 @@ class FirstModel:
         The record is changed in place, because the app may compute its next model from it.
         trains: for training. Otherwise arrays that do not fit are something else, and stay as they are.
 
-        Raises: Unusable.
+        Raises: UnusableModelError.
         """
         try:
             instead = self.instead_of(sent)
-        except Unusable:
+        except UnusableModelError:
             if trains:
                 raise
             self._app_digests = None
@@ -170,7 +170,7 @@ def fitted(stored: ArrayRecord, app_model: ArrayRecord, title: str) -> ArrayReco
     An app without a first model gets them as they are. Numbered arrays are a list, and match by position. An
     empty array is a placeholder, and matches any shape.
 
-    Raises: Unusable.
+    Raises: UnusableModelError.
     """
     if not any(array.shape or array.data for array in app_model.values()):
         return stored
@@ -180,7 +180,7 @@ def fitted(stored: ArrayRecord, app_model: ArrayRecord, title: str) -> ArrayReco
     missing = [name for name in app_model if names[name] not in stored]
     surplus = [name for name in stored if name not in names.values()]
     if missing or surplus:
-        raise Unusable(
+        raise UnusableModelError(
             f"spec.model.from: the model of {title} does not fit the app: "
             + " and ".join(
                 f"{which} {sentences.listed(names, _SHOWN_NAMES)}"
@@ -199,13 +199,13 @@ def _is_list(record: ArrayRecord) -> bool:
 
 
 def _like(stored: Array, app_array: Array, name: str, title: str) -> Array:
-    """Return a stored array with the type of the app's own one. Raises: Unusable."""
+    """Return a stored array with the type of the app's own one. Raises: UnusableModelError."""
     # Apps store texts and trees as flat arrays of bytes, whose length says nothing about the kind of model.
     are_bytes = all(array.dtype == "uint8" and len(array.shape) == 1 for array in (stored, app_array))
     if 0 in app_array.shape or stored.stype != app_array.stype or are_bytes:
         return stored
     if tuple(stored.shape) != tuple(app_array.shape):
-        raise Unusable(
+        raise UnusableModelError(
             f"spec.model.from: array {name} of {title} has the shape {tuple(stored.shape)}, and the app's "
             f"has {tuple(app_array.shape)}; name a model of the same kind, or correct the app's configuration"
         )
@@ -213,7 +213,7 @@ def _like(stored: Array, app_array: Array, name: str, title: str) -> Array:
         return stored
     values, dtype = model_files.values(stored), np.dtype(app_array.dtype)
     if not np.can_cast(values.dtype, dtype, "same_kind"):
-        raise Unusable(
+        raise UnusableModelError(
             f"spec.model.from: array {name} of {title} has the type {stored.dtype}, and the app's has "
             f"{app_array.dtype}; name a model of the same kind"
         )

@@ -16,8 +16,8 @@ from pathlib import Path
 from flwr.app import DEFAULT_TTL, ArrayRecord, Message, RecordDict
 from flwr.serverapp import Grid
 
-from coordinator.aggregator import driver as driver_module
 from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import app_handle, payloads
 from coordinator.aggregator.journal import entries, replay
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history as history_module
@@ -49,7 +49,7 @@ class Phase:
     """The messages of one call of the app."""
 
     sent: list[tuple[Message, codec.OutgoingMessage]] = dataclasses.field(default_factory=list)
-    messages: dict[str, driver_module.Push] = dataclasses.field(default_factory=dict)
+    messages: dict[str, payloads.Push] = dataclasses.field(default_factory=dict)
     kinds: set[events.Kind] = dataclasses.field(default_factory=set)
     number: int = 0
     arrays: ArrayRecord | None = None
@@ -68,7 +68,7 @@ class HanseGrid(Grid):
 
     def __init__(
         self,
-        driver: driver_module.Driver,
+        driver: app_handle.AppHandle,
         progress: progress_collector.Collector,
         history: history_module.History,
         *,
@@ -103,7 +103,7 @@ class HanseGrid(Grid):
         self._round = -1
         self._release_memory = release_memory
         self._clock = clock
-        self._sent: dict[str, driver_module.Push] = {}
+        self._sent: dict[str, payloads.Push] = {}
         self._lock = threading.Lock()
         self._last_return: float | None = None
 
@@ -179,7 +179,7 @@ class HanseGrid(Grid):
         Returns the replies by node id, then in the order of sending: one for each message that was answered,
         including error replies. There are fewer if the timeout or the round's deadline came first.
 
-        Raises: TrainingOver if the training cannot continue, for example because its quorum is lost;
+        Raises: TrainingOverError if the training cannot continue, for example because its quorum is lost;
         RoundsOver if it needs no more rounds.
         """
         entered = self._clock()
@@ -258,7 +258,7 @@ class HanseGrid(Grid):
             outgoing.header.message_id = message_id
             if phase.is_for_gates:  # the label of a round: common to all gates, and never used again
                 outgoing.header.group_id = batch.pushed.batch_id
-            phase.messages[message_id] = driver_module.Push(
+            phase.messages[message_id] = payloads.Push(
                 message_id,
                 message.metadata.dst_node_id,
                 message.metadata.created_at + _ttl_seconds(message),
@@ -274,21 +274,23 @@ class HanseGrid(Grid):
 
         def push(message_ids: Collection[str], came: Mapping[str, entries.Received]) -> None:
             self._driver.push(
-                batch.pushed.batch_id,
-                phase.kind,
-                [push for push in phase.messages.values() if push.message_id in message_ids],
-                closed=closed,
-                timeout_seconds=timeout,
-                waits=batch.pushed.waits,
-                sender=self._sender_of(phase),
-                round_number=phase.number,
-                first_round=self._observer.numbering.first_round,
-                again=not batch.new,
-                arrived=[
-                    self._history.received(reply, phase.messages[message_id].outgoing.header)
-                    for message_id, reply in came.items()
-                    if message_id in message_ids
-                ],
+                payloads.Batch(
+                    batch_id=batch.pushed.batch_id,
+                    kind=phase.kind,
+                    pushes=[push for push in phase.messages.values() if push.message_id in message_ids],
+                    timeout_seconds=timeout,
+                    waits=batch.pushed.waits,
+                    sender=self._sender_of(phase),
+                    round=phase.number,
+                    first_round=self._observer.numbering.first_round,
+                    is_resent=not batch.new,
+                    recorded_replies=[
+                        self._history.received(reply, phase.messages[message_id].outgoing.header)
+                        for message_id, reply in came.items()
+                        if message_id in message_ids
+                    ],
+                ),
+                closed,
             )
 
         if not batch.new and not batch.pushed.waits:
@@ -308,10 +310,10 @@ class HanseGrid(Grid):
         is_whole_round = len(phase.sent) > 1 or self._observer.has_flowers_loop or len(self._clusters) == 1
         return events.Sender.STRATEGY if is_whole_round else events.Sender.OWN_LOOP
 
-    def _recorded(self, outcome: entries.Outcome, push: driver_module.Push) -> Message:
+    def _recorded(self, outcome: entries.Outcome, push: payloads.Push) -> Message:
         """Return the result that the app got before a restart."""
         reply = self._history.reply(outcome, push.outgoing.header)
-        return push.error(outcome.code, outcome.reason) if reply is None else reply
+        return push.make_error(outcome.code, outcome.reason) if reply is None else reply
 
     def _spool(self, records: Iterable[ArrayRecord]) -> None:
         """Move sent arrays into a file, because an app's variables may keep a reference to every model."""

@@ -33,11 +33,11 @@ EVALUATE_CONFIG = "evaluate-config"
 WRAPPED = "strategy"
 
 
-class StrategyInvalid(Exception):
+class StrategyInvalidError(Exception):
     """The manifest's strategy cannot be created. The message is one sentence for its author."""
 
 
-class StrategyUnknown(StrategyInvalid):
+class StrategyUnknownError(StrategyInvalidError):
     """No strategy has this name."""
 
 
@@ -62,7 +62,7 @@ def from_strategy(
     Parameters are those of the strategy's constructor, with dashes or underscores; `initial-arrays`; and
     values for the ClientApp in each message, as `train-config.NAME` and `evaluate-config.NAME`.
 
-    Raises: StrategyInvalid for an unknown strategy or parameter, with the known ones.
+    Raises: StrategyInvalidError for an unknown strategy or parameter, with the known ones.
     """
     configs: dict[str, dict[str, Any]] = {TRAIN_CONFIG: {}, EVALUATE_CONFIG: {}}
     arguments: dict[str, Any] = {}
@@ -75,11 +75,11 @@ def from_strategy(
     strategy = build(spec.name, arguments)
     source = spec.parameters.get(INITIAL_ARRAYS)
     if source and not _REFERENCE.fullmatch(str(source)):
-        raise StrategyInvalid(
+        raise StrategyInvalidError(
             f"spec.strategy.parameters.{INITIAL_ARRAYS}: {source!r} is no module:function of the app"
         )
     if source and attested_app is not None and str(source).partition(":")[0] not in _modules_in(attested_app):
-        raise StrategyInvalid(
+        raise StrategyInvalidError(
             f"spec.strategy.parameters.{INITIAL_ARRAYS}: a confidential training takes {source!r} only from "
             "a packed app; put the function there, or set spec.model.from"
         )
@@ -110,14 +110,14 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
     For a strategy that wraps another one, such as Flower's for differential privacy, the parameter `strategy`
     has the name of the inner strategy (default: FedAvg), and `strategy.NAME` has its parameters.
 
-    Raises: StrategyInvalid.
+    Raises: StrategyInvalidError.
     """
     classes = {
         cls: getattr(strategies, cls) for cls in strategies.__all__ if cls not in ("Strategy", "Result")
     }
     classes |= {cls: getattr(own_strategies, cls) for cls in own_strategies.__all__}
     if name not in classes:
-        raise StrategyUnknown(
+        raise StrategyUnknownError(
             f"spec.strategy.name: {name} is not a strategy; there are: {', '.join(sorted(classes))}"
         )
     accepted = inspect.signature(classes[name], eval_str=True).parameters
@@ -127,7 +127,7 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
         arguments = {**outer, WRAPPED: build(str(outer.get(WRAPPED, "FedAvg")), inner)}
     for argument in arguments:
         if argument not in accepted:
-            raise StrategyInvalid(
+            raise StrategyInvalidError(
                 f"spec.strategy.parameters: {name} takes no {argument.replace('_', '-')}; "
                 f"it takes {', '.join(parameter.replace('_', '-') for parameter in accepted)}"
             )
@@ -135,7 +135,7 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
     try:
         built: strategies.Strategy = classes[name](**arguments)
     except Exception as error:
-        raise StrategyInvalid(f"spec.strategy.parameters: {name} refuses them: {error}") from error
+        raise StrategyInvalidError(f"spec.strategy.parameters: {name} refuses them: {error}") from error
     return built
 
 
@@ -158,7 +158,7 @@ def _check_type(argument: str, value: Any, annotation: Any) -> None:
     except pydantic.ValidationError as error:
         why = error.errors()[0]["msg"].removeprefix("Input should be ")
         place = f"spec.strategy.parameters.{argument.replace('_', '-')}"
-        raise StrategyInvalid(f"{place}: {value!r} is not {why}") from error
+        raise StrategyInvalidError(f"{place}: {value!r} is not {why}") from error
 
 
 def _initial_arrays(source: str) -> ArrayRecord:
@@ -177,7 +177,9 @@ def _function(reference: str) -> Callable[[], Any]:
     try:
         function: Callable[[], Any] = getattr(importlib.import_module(module), attribute)
     except (ImportError, AttributeError) as error:
-        raise StrategyInvalid(f"spec.strategy.parameters.{INITIAL_ARRAYS}: {reference}: {error}") from error
+        raise StrategyInvalidError(
+            f"spec.strategy.parameters.{INITIAL_ARRAYS}: {reference}: {error}"
+        ) from error
     return function
 
 
@@ -197,7 +199,7 @@ def _arrays_of_a_client(grid: Grid) -> ArrayRecord:
         return arrays
     else:
         why = "its get_parameters is missing or returns no arrays"
-    raise StrategyInvalid(
+    raise StrategyInvalidError(
         "the app has no ServerApp and nothing says what the first model is: set "
         f"spec.strategy.parameters.{INITIAL_ARRAYS} to module:function, or set spec.model.from "
         f"(a client was asked as well: {why})"

@@ -40,7 +40,7 @@ error, and its journal stays.
 _NO_ROOM_FOR_FILES = "There is no room for the files that the ServerApp wrote."
 
 
-class NotNow(Exception):
+class RetryLaterError(Exception):
     """The model cannot be stored now. The text says what must be repaired."""
 
     def __init__(self, reason: str, sentence: str) -> None:
@@ -126,7 +126,7 @@ class ModelSaver:
         for attempt in itertools.count():
             try:
                 stored = self._attempt(finished, arrays, number, origin, waits=_waits(finished, attempt))
-            except NotNow as later:
+            except RetryLaterError as later:
                 log.warning("model not stored yet", error=later.sentence)
                 self._progress.set_obstacle(
                     later.reason, f"{later.sentence} The training waits until it is stored."
@@ -150,7 +150,7 @@ class ModelSaver:
         *,
         waits: bool,
     ) -> final_report.Finished:
-        """Try once to store the model. Raises: NotNow, only if the caller `waits`."""
+        """Try once to store the model. Raises: RetryLaterError, only if the caller `waits`."""
         config = self._config
         file = config.work_directory / model_store.MODEL
         archive: dict[str, pathlib.Path] = {}
@@ -250,12 +250,12 @@ class ModelSaver:
         path = self._config.journal_path / round_history.FILE
         return {round_history.FILE: path} if path.is_file() else {}
 
-    def _not_now(self, error: Exception) -> NotNow:
+    def _not_now(self, error: Exception) -> RetryLaterError:
         if durable.is_full(error):
             why = f"{self._shown} has no space for the model ({error}). Free some."
-            return NotNow(reasons.TrainingReason.STORAGE_FULL, why)
+            return RetryLaterError(reasons.TrainingReason.STORAGE_FULL, why)
         why = f"{self._shown} rejects the model: {str(error).rstrip('.')}."
-        return NotNow(reasons.TrainingReason.STORAGE_UNAVAILABLE, why)
+        return RetryLaterError(reasons.TrainingReason.STORAGE_UNAVAILABLE, why)
 
     def _card(
         self, arrays: ArrayRecord, number: int, digest: str, origin: Origin, files: written_files.Packed

@@ -19,7 +19,7 @@ class NoiseSecret:
     def __init__(
         self, journal: database.Journal, history: call_history.History, *, is_promised: bool
     ) -> None:
-        """Read the secret, or draw and write it. Raises: JournalUnusable."""
+        """Read the secret, or draw and write it. Raises: JournalUnusableError."""
         # A journal with messages and no secret is from an older release. Its rounds replay without masks.
         fact = journal.fact(
             schema.NOISE_SECRET,

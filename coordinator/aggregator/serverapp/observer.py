@@ -13,7 +13,8 @@ from flwr.app import ArrayRecord, Context, Message, MetricRecord
 from flwr.common import FitRes
 from flwr.serverapp.exception import InconsistentMessageReplies
 
-from coordinator.aggregator import driver, progress_collector
+from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.serverapp import first_model, round_choice, round_metrics, round_numbers
 from coordinator.aggregator.updates import array_traps, consistency
 from federation.api import reasons, training
@@ -37,7 +38,7 @@ class TrainingObserver:
     def __init__(
         self,
         progress: progress_collector.Collector,
-        round_driver: driver.Driver,
+        round_driver: app_handle.AppHandle,
         output: training.ModelOutput | None = None,
         is_replaying: Callable[[], bool] = lambda: False,
     ) -> None:
@@ -70,11 +71,11 @@ class TrainingObserver:
         self.has_flowers_loop = False
         """Whether that `start` is Flower's own, which sends each round as one batch."""
         self.check_strategy: Callable[[object], None] = lambda strategy: None
-        """Raises TrainingOver for a strategy that this training cannot use."""
+        """Raises TrainingOverError for a strategy that this training cannot use."""
         self.run_aggregation: Callable[[object, Callable[[], Any]], Any] = lambda strategy, call: call()
-        """Runs a strategy's `aggregate_train`. Raises TrainingOver if this training cannot use its result."""
+        """Runs a strategy's `aggregate_train`. Raises TrainingOverError if this training cannot use its result."""
         self.check_model: Callable[[ArrayRecord], None] = lambda arrays: None
-        """Raises TrainingOver for a strategy's arrays that this training cannot use."""
+        """Raises TrainingOverError for a strategy's arrays that this training cannot use."""
         self.traps = array_traps.Traps()
         self.context: Context | None = None
         self._aggregates = False
@@ -100,7 +101,7 @@ class TrainingObserver:
         return ArrayRecord(dict(record.items())) if isinstance(record, ArrayRecord) else None
 
     def app_returned(self) -> None:
-        """Take the model that the app has declared. Raises: TrainingOver if it cannot be the result."""
+        """Take the model that the app has declared. Raises: TrainingOverError if it cannot be the result."""
         self._progress.confirm_metrics()
         if self.context is None or MODEL_KEY not in self.context.state:
             return
@@ -116,7 +117,7 @@ class TrainingObserver:
         else:
             self.arrays, self.round = declared, self.numbering.round
             return
-        raise driver.TrainingOver(
+        raise mailbox.TrainingOverError(
             reasons.TrainingReason.SERVER_APP_FAILED, f'context.state["{MODEL_KEY}"] {problem}.'
         )
 
@@ -144,7 +145,7 @@ class TrainingObserver:
     def returned(self, arrays: ArrayRecord) -> None:
         """A strategy's `start` has returned. These arrays are the model, even if others were aggregated last.
 
-        Raises: TrainingOver if they contain NaN or infinity.
+        Raises: TrainingOverError if they contain NaN or infinity.
         """
         self.has_flowers_loop = False
         if arrays is not self.arrays:
@@ -166,14 +167,14 @@ class TrainingObserver:
         """The app is about to send these arrays. The first ones are replaced, if the manifest names another
         first model and no strategy has started with it.
 
-        Raises: TrainingOver.
+        Raises: TrainingOverError.
         """
         self.traps.record_sent(arrays)
         if self.first_model is None or (self.strategy_runs and self.first_model.is_used):
             return
         try:
             self.first_model.fill(arrays, trains=trains)
-        except first_model.Unusable as error:
+        except first_model.UnusableModelError as error:
             raise _unusable(error) from error
 
     def cluster_evaluated(self, cluster: str, message: Message) -> None:
@@ -202,7 +203,7 @@ class TrainingObserver:
     def first(self, of_app: ArrayRecord | None) -> ArrayRecord | None:
         """Return the arrays with which a strategy starts. See federation.flower.watch.
 
-        Raises: TrainingOver.
+        Raises: TrainingOverError.
         """
         if of_app is not None:
             self.traps.record_sent(of_app)
@@ -210,18 +211,18 @@ class TrainingObserver:
             return of_app
         try:
             return self.first_model.instead_of(ArrayRecord() if of_app is None else of_app)
-        except first_model.Unusable as error:
+        except first_model.UnusableModelError as error:
             raise _unusable(error) from error
 
     def ends_before(self, server_round: int) -> bool:
         """Whether the training is over before this round, because the model no longer improves.
 
-        Raises: TrainingOver if the metric that decides does not exist.
+        Raises: TrainingOverError if the metric that decides does not exist.
         """
         del server_round
         self.choice.close()
         if self.choice.unknown:
-            raise driver.TrainingOver(reasons.TrainingReason.METRIC_UNKNOWN, self.choice.unknown)
+            raise mailbox.TrainingOverError(reasons.TrainingReason.METRIC_UNKNOWN, self.choice.unknown)
         self.ended_early |= self.choice.is_over
         return self.choice.is_over
 
@@ -237,8 +238,8 @@ class TrainingObserver:
     def fit_collected(self, server_round: int, results: Sequence[Any], failures: Sequence[object]) -> None:
         """A round of the older API has its replies. An exception here would look like a failed client."""
         for failure in failures:
-            if isinstance(failure, driver.TrainingOver):
-                raise driver.TrainingOver(failure.reason, failure.message)
+            if isinstance(failure, mailbox.TrainingOverError):
+                raise mailbox.TrainingOverError(failure.reason, failure.message)
         self._has_no_examples = {getattr(result[1], "num_examples", 1) for result in results} == {0}
         if not self._is_replaying():
             self._driver.check_round(
@@ -321,7 +322,7 @@ class TrainingObserver:
     ) -> None:
         """A strategy has made new global arrays.
 
-        Raises: TrainingOver if they contain NaN or infinity, because all further rounds would be lost.
+        Raises: TrainingOverError if they contain NaN or infinity, because all further rounds would be lost.
         """
         self._progress.recorder.aggregated(self.numbering.through(server_round), "Train")
         if arrays is not None and len(arrays):
@@ -336,7 +337,7 @@ class TrainingObserver:
             why = "although every update was; lower the learning rate, or use spec.updateChecks.maximumNorm"
             if self._has_no_examples:
                 why = "because all clients reported 0 examples; check their data, and what fit returns"
-            raise driver.TrainingOver(
+            raise mailbox.TrainingOverError(
                 reasons.TrainingReason.AGGREGATE_NOT_FINITE,
                 f"round {number}: array {broken} {which} is not finite, {why}",
             )
@@ -366,7 +367,7 @@ class TrainingObserver:
             if server_round:
                 self._offer(phase, recorded)
         self._progress.confirm_metrics()
-        self._driver.changed()
+        self._driver.request_report()
 
 
 def _failure(failure: object) -> tuple[int | None, str]:
@@ -377,5 +378,5 @@ def _failure(failure: object) -> tuple[int | None, str]:
     return None, str(failure) or type(failure).__name__
 
 
-def _unusable(error: first_model.Unusable) -> driver.TrainingOver:
-    return driver.TrainingOver(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error))
+def _unusable(error: first_model.UnusableModelError) -> mailbox.TrainingOverError:
+    return mailbox.TrainingOverError(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error))

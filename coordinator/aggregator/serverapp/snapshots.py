@@ -146,7 +146,7 @@ class Compaction:
             return
         try:
             snapshot, late_messages = self._history.entry_of(start.place, server_round, again)
-        except errors.JournalUnusable:
+        except errors.JournalUnusableError:
             return  # the next write reports it
         start.round, start.grown_bytes = server_round, self._journal.grown_bytes
         self._writing = self._writer.submit(self._write, snapshot, late_messages, serialized)
@@ -181,7 +181,7 @@ class Compaction:
             stored, small = self._stored(serialized)
             entry = snapshot.model_copy(update={"state_bytes": len(serialized.state), "arrays": stored})
             self._journal.compact(entry, serialized.state + small, late_messages)
-        except (errors.JournalUnusable, OSError) as error:
+        except (errors.JournalUnusableError, OSError) as error:
             # Nothing is lost: the entries stay. The next write reports a broken journal.
             log.warning("snapshot not written", detail=str(error))
             return

@@ -25,7 +25,7 @@ class Total:
     ) -> None:
         """Start with the manifest's current number, or with a larger one that an earlier process has used.
 
-        Raises: JournalUnusable.
+        Raises: JournalUnusableError.
         """
         self._journal, self._progress = journal, progress
         self._lock = threading.Lock()
@@ -51,7 +51,7 @@ class Total:
     def after(self, played: int) -> int:
         """After `played` rounds, return the total number. If it is not larger, it becomes final.
 
-        Waits while the disk is full. Raises: JournalUnusable.
+        Waits while the disk is full. Raises: JournalUnusableError.
         """
         with self._lock:
             rounds = self._rounds

@@ -69,7 +69,7 @@ class Masking:
             )
             try:
                 yield gate
-            except messages.StepRefused as refusal:
+            except messages.StepRefusedError as refusal:
                 raise error(str(refusal)) from None
             if gate.memory != stored:
                 durable.make_directory(self._path.parent, 0o700)
@@ -163,17 +163,19 @@ class Masking:
         """Return the request with the hub's plan, if the owner's rule allows that. Raises: Refused."""
         header = request.message.header
         if plan is not None and plan.needed_capability > self._capability:
-            raise messages.StepRefused("the owner's rule does not allow these sums; start another training")
+            raise messages.StepRefusedError(
+                "the owner's rule does not allow these sums; start another training"
+            )
         if plan is not None and plan.has_only_own_arrays:
             unchanged = dataclasses.replace(request.unchanged, arrays=())
             return dataclasses.replace(request, unchanged=unchanged, masked_plan=plan)
         kinds = {array.dtype.kind for array in request.unchanged.arrays}
         if not kinds or "b" in kinds or reading.read_legacy_method(header):
-            raise messages.StepRefused(
+            raise messages.StepRefusedError(
                 "masks need arrays of floats or integers, sent with Flower's Message API"
             )
         if plan is not None and not plan.has_model and "f" in kinds:
-            raise messages.StepRefused("under a release, masks add up only arrays of integers")
+            raise messages.StepRefusedError("under a release, masks add up only arrays of integers")
         return dataclasses.replace(request, masked_plan=plan)
 
     def _encode(self, request: reading.Request, reply: replies.Reply) -> drafts.Draft:

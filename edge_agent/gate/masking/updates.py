@@ -44,7 +44,7 @@ def mask_draft(
     """Return the draft with the reply's arrays masked. Its other arrays have the hub's own values.
 
     on_complete: gets the digest of the masked bytes, before the draft is read to its end.
-    Raises: messages.StepRefused, replies.Refused.
+    Raises: messages.StepRefusedError, replies.Refused.
     """
     header, has_only_own_arrays = plain.header, plan is not None and plan.has_only_own_arrays
     for record in [record for record in header.records if record.HasField("arrays") and has_only_own_arrays]:
@@ -56,7 +56,7 @@ def mask_draft(
     for array in reply.arrays:
         # A record that the reply has renamed would otherwise leave unmasked.
         if counts[array.record, array.name] != 1:
-            raise messages.StepRefused("the reply has other arrays than the message")
+            raise messages.StepRefusedError("the reply has other arrays than the message")
         steps[array.record, array.name] = _quantise_sent(
             array, unmasked[array.record, array.name], plan, grid, weight
         )
@@ -166,7 +166,7 @@ def _quantise_own(app_array: replies.OwnArray, grid: ring.Grid, weight: int | No
     """
     try:
         layout = ring.layout_of(app_array.source)
-    except messages.StepRefused as refusal:
+    except messages.StepRefusedError as refusal:
         raise replies.Refused(f"{refusal}; remove the reply's other arrays") from None
     scale = grid.sum_scale(layout.dtype) if weight is None else grid.added_scale()
 

@@ -347,7 +347,7 @@ def _check_server_app(scenario: Scenario, has_its_own: bool) -> None:
 
     try:
         loading.from_strategy(loading.StrategySpec(strategy.name, 1, strategy.parameters))
-    except loading.StrategyInvalid as error:
+    except loading.StrategyInvalidError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
 
 

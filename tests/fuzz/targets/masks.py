@@ -96,7 +96,7 @@ def _view(view: messages.View) -> None:
 
 def _offered(answer: messages.Offered) -> None:
     if answer.offer.member != 3:
-        raise messages.StepRefused("the aggregator checks this with the signature")
+        raise messages.StepRefusedError("the aggregator checks this with the signature")
     offered = _honest().offered | {3: answer}
     current = rules.Round(messages.View(offers=tuple(peer.offer for peer in offered.values())))
     for arrived in (current.hidden(_ARRIVED), current.hidden(offered)):
@@ -143,6 +143,6 @@ def read(parts: list[bytes]) -> bool:
     kind, use = _READERS.get(name, _READERS[b"Step"])
     try:
         use(messages.parse(kind, text.decode(errors="replace")))
-    except messages.StepRefused:
+    except messages.StepRefusedError:
         return False
     return True

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from flwr.app import ConfigRecord, Message, RecordDict
 
-from coordinator.aggregator import driver as driver_module
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history, grid
@@ -101,8 +101,10 @@ def test_a_snapshot_stands_for_what_is_sent_again_alone(driving: fakes.Driving) 
     """None is taken while an app waits for anything else that it has asked since the strategy began."""
     driving.join(A, B)
     past = call_history.History(driving.journal)
-    past.attach(driving.driver)
-    app = grid.HanseGrid(driving.driver, driving.progress, past, run=host.make_run(fakes.RUN_ID))
+    past.attach(app_handle.AppHandle(driving.driver))
+    app = grid.HanseGrid(
+        app_handle.AppHandle(driving.driver), driving.progress, past, run=host.make_run(fakes.RUN_ID)
+    )
     before = app.push_messages([ask(A)])
     past.begin_start(3, lambda *_: None)
     assert past.can_snapshot([])
@@ -171,14 +173,16 @@ def test_a_missed_message_is_still_known_to_its_check(driving: fakes.Driving) ->
         pending = pool.submit(driving.grid.send_and_receive, [ask(A)], timeout=30.0)
         assert driving.sessions[A].arrived.wait()
         (message_id,) = driving.sessions[A].sent
-        assert driving.driver.outgoing(message_id, NODES[1]) is None
+        assert driving.driver.find_request(message_id, NODES[1]) is None
         driving.on_loop(lambda: driving.driver.handle(events.TimePassed(30.0)))
         assert pending.result() == []
-    assert driving.driver.outgoing(message_id, NODES[0]) is not None
-    assert list(driving.driver.kept()) == [message_id]  # a snapshot of its round names it: it may come
+    assert driving.driver.find_request(message_id, NODES[0]) is not None
+    assert list(app_handle.AppHandle(driving.driver).list_late_messages()) == [
+        message_id
+    ]  # a snapshot of its round names it: it may come
     driving.on_loop(lambda: driving.reply(A, message_id))
-    assert driving.driver.kept() == {}
-    assert driving.driver.outgoing(message_id, NODES[0]) is None
+    assert app_handle.AppHandle(driving.driver).list_late_messages() == {}
+    assert driving.driver.find_request(message_id, NODES[0]) is None
     assert driving.sessions[A].safe.wait()  # it is confirmed when the journal has it
     assert driving.sessions[A].confirmed == [message_id]
 
@@ -245,7 +249,7 @@ def test_only_batches_of_several_are_judged(driving: fakes.Driving, number: int,
             message_id = driving.sessions[cluster].sent[0]
             driving.on_loop(lambda c=cluster, m=message_id: driving.reply(c, m, refused))
         if judged:
-            with pytest.raises(driver_module.TrainingOver) as caught:
+            with pytest.raises(mailbox.TrainingOverError) as caught:
                 pending.result()
             assert caught.value.reason == "QuorumLost"
         else:
@@ -265,7 +269,7 @@ def test_the_end_reaches_every_waiting_thread_through_except_exception(driving: 
                     driving.grid.send_and_receive([ask(A, "query")])
                 except Exception:
                     caught.append("swallowed")
-        except driver_module.TrainingOver as over:
+        except mailbox.TrainingOverError as over:
             caught.append(over.reason)
 
     threads = [threading.Thread(target=stubborn) for _ in range(5)]
@@ -277,7 +281,7 @@ def test_the_end_reaches_every_waiting_thread_through_except_exception(driving: 
     for thread in threads:
         thread.join()
     assert caught == ["Cancelled"] * 5
-    with pytest.raises(driver_module.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         driving.grid.pull_messages([])
 
 
@@ -311,7 +315,7 @@ def test_the_end_of_a_replaced_session_means_nothing(driving: fakes.Driving) -> 
     driving.join(A)
     older = driving.sessions[A]
     driving.join(A)
-    driving.on_loop(lambda: driving.driver.disconnected(NODES[0], older))
+    driving.on_loop(lambda: driving.driver.on_disconnected(NODES[0], older))
     assert driving.grid.get_node_ids() == [NODES[0]]
     (reply,) = driving.grid.send_and_receive([ask(A)])
     assert reply.has_content()
@@ -320,19 +324,22 @@ def test_the_end_of_a_replaced_session_means_nothing(driving: fakes.Driving) -> 
 def test_the_app_ends_the_training_for_a_reason_of_its_side(driving: fakes.Driving) -> None:
     """end() raises, and every later call does."""
     driving.join(A)
-    with pytest.raises(driver_module.TrainingOver):
-        driving.driver.end("QuorumLost", "1 of 4 reported")
-    assert driving.driver.over is not None
-    assert (driving.driver.over.reason, driving.driver.over.message) == ("QuorumLost", "1 of 4 reported")
-    with pytest.raises(driver_module.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
+        app_handle.AppHandle(driving.driver).end("QuorumLost", "1 of 4 reported")
+    assert driving.driver.mailbox.early_end is not None
+    assert (driving.driver.mailbox.early_end.reason, driving.driver.mailbox.early_end.message) == (
+        "QuorumLost",
+        "1 of 4 reported",
+    )
+    with pytest.raises(mailbox.TrainingOverError):
         driving.grid.get_node_ids()
 
 
 def test_the_start_waits_for_clusters_or_for_the_end(driving: fakes.Driving) -> None:
     """app_may_start raises why there will be none."""
     driving.on_loop(lambda: driving.driver.handle(events.StopAsked("Cancelled", "deleted")))
-    with pytest.raises(driver_module.TrainingOver):
-        driving.driver.app_may_start.result()
+    with pytest.raises(mailbox.TrainingOverError):
+        driving.driver.mailbox.app_may_start.result()
 
 
 @pytest.mark.parametrize(
@@ -359,8 +366,10 @@ def test_rounds_are_named_by_config() -> None:
 
 def test_who_ends_the_training_on_the_event_loop_does_not_wait_for_it(driving: fakes.Driving) -> None:
     """A reply of before a restart whose bytes are gone is found there."""
-    with pytest.raises(driver_module.TrainingOver, match="reply-7 is missing"):
-        driving.on_loop(lambda: driving.driver.end("JournalDamaged", "reply-7 is missing"))
+    with pytest.raises(mailbox.TrainingOverError, match="reply-7 is missing"):
+        driving.on_loop(
+            lambda: app_handle.AppHandle(driving.driver).end("JournalDamaged", "reply-7 is missing")
+        )
     driving.on_loop(lambda: None)  # earlier calls on the loop have finished
-    assert driving.driver.over is not None
-    assert driving.driver.over.reason == "JournalDamaged"
+    assert driving.driver.mailbox.early_end is not None
+    assert driving.driver.mailbox.early_end.reason == "JournalDamaged"

@@ -8,6 +8,7 @@ import pytest
 from flwr.app import ConfigRecord, Error, Message, MetricRecord, RecordDict
 
 from coordinator.aggregator import progress_collector
+from coordinator.aggregator.driver import app_handle
 from coordinator.aggregator.rounds import events, instructions
 from coordinator.aggregator.serverapp import observer, round_metrics
 from federation.api import reasons, training
@@ -103,7 +104,7 @@ def test_metrics_that_are_corrected_displace_no_other_round() -> None:
 def test_metrics_of_a_later_start_follow_those_before(driving: fakes.Driving) -> None:
     """An app that trains for three rounds and then tunes for two has metrics of five."""
     collector = progress_collector.Collector()
-    watching = observer.TrainingObserver(collector, driving.driver)
+    watching = observer.TrainingObserver(collector, app_handle.AppHandle(driving.driver))
     for rounds, loss in ((3, 1.0), (2, 0.5)):
         watching.started(None, rounds)
         watching.server_evaluated(0, {"loss": 9.0})
@@ -127,7 +128,9 @@ def test_the_card_has_all_metrics_and_the_status_the_leading_ones(driving: fakes
     progress = progress_collector.Collector()
     output = training.ModelOutput.model_validate({"keep": {"metric": "dice_99", "mode": "Max"}})
     values = {f"dice_{organ}": 0.5 for organ in range(100)} | {"loss": 1.0, "mean_dice": 0.5}
-    observer.TrainingObserver(progress, driving.driver, output).server_evaluated(1, values)
+    observer.TrainingObserver(progress, app_handle.AppHandle(driving.driver), output).server_evaluated(
+        1, values
+    )
     assert progress.metrics()[0]["values"] == values
     in_status = progress.report().metrics[0].values
     assert len(in_status) == 64

@@ -183,7 +183,7 @@ class Hub:
             messages.Shares,
         )
         agreed = rules.Round(current.view)
-        with contextlib.suppress(messages.StepRefused):
+        with contextlib.suppress(messages.StepRefusedError):
             masks, sums = unmasking.opposite_masks(agreed, updates, shares), {}
             for name, values in MODELS[current.model].items() if updates else ():
                 scale = agreed.grid.scale(values.dtype, values.shape)

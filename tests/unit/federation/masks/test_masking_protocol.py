@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 from federation.masks import keys, member, messages, ring, rules, shamir, unmasking
-from federation.masks.messages import StepRefused
+from federation.masks.messages import StepRefusedError
 
 QUESTION = keys.derive("the model")
 SHAPE = (ring.BLOCK + 7,)
@@ -138,7 +138,7 @@ def test_the_sum_is_exact_with_as_many_drop_outs_as_the_threshold_allows(count: 
     assert np.abs(average - np.average(hub.changes[arrived], 0, weights)).max() < 1e-6
     assert all(abs(np.corrcoef(hub.masked[index], hub.steps[index])[0, 1]) < 0.03 for index in arrived)
     shares.popitem()
-    with pytest.raises(StepRefused, match="too few valid shares"):
+    with pytest.raises(StepRefusedError, match="too few valid shares"):
         hub.total(arrived, shares)
 
 
@@ -154,9 +154,9 @@ def test_an_update_that_the_hub_calls_missing_stays_masked() -> None:
     ]
     rest = ring.Masker(masks, "arrays", "w", SHAPE, hub.scale).apply(hub.masked[0][: ring.BLOCK])
     assert abs(np.corrcoef(rest, hub.steps[0][: ring.BLOCK])[0, 1]) < 0.03
-    with pytest.raises(StepRefused, match="signed another list"):
+    with pytest.raises(StepRefusedError, match="signed another list"):
         hub.confirm(range(4), [1])
-    with pytest.raises(StepRefused, match="has not signed that list"):
+    with pytest.raises(StepRefusedError, match="has not signed that list"):
         hub.reveal(range(4), signatures, 1)
 
 
@@ -168,35 +168,35 @@ def test_invented_members_give_no_quorum_to_two_lists() -> None:
         for invented in range(4, 9):
             signature = keys.sign(hub.gates[invented].signing_key, hub.arrivals(arrived).digest())
             signatures[invented] = messages.Signature(signature=signature)
-        with pytest.raises(StepRefused, match="too few members have signed"):
+        with pytest.raises(StepRefusedError, match="too few members have signed"):
             hub.reveal(arrived, signatures, signers[0])
-        with pytest.raises(StepRefused, match="signed something else"):
+        with pytest.raises(StepRefusedError, match="signed something else"):
             hub.reveal(arrived, dict.fromkeys(range(9), signatures[4]), signers[0])
 
 
 def test_invented_members_hide_nobody() -> None:
     hub = trained(9, dict.fromkeys(range(4), range(4)))
-    with pytest.raises(StepRefused, match="fewer known members"):
+    with pytest.raises(StepRefusedError, match="fewer known members"):
         hub.confirm([0, 1, *range(4, 9)], [3])
-    with pytest.raises(StepRefused, match="demands 3 known members and knows 2 of the 9"):
+    with pytest.raises(StepRefusedError, match="demands 3 known members and knows 2 of the 9"):
         MaskedRound(9, known={0: [1]}).invite([0])
 
 
 def test_a_known_member_that_believes_the_hub_hides_nobody_among_strangers() -> None:
-    with pytest.raises(StepRefused, match="know each other"):
+    with pytest.raises(StepRefusedError, match="know each other"):
         trained(9, {0: [1, 2]})
 
 
 def test_gates_that_got_different_models_send_nothing() -> None:
     hub = MaskedRound(3)
     hub.invite(range(3))
-    with pytest.raises(StepRefused, match="another model"):
+    with pytest.raises(StepRefusedError, match="another model"):
         hub.gate(0).accept(hub.round.view, bytes(32))
     hub.invite([1, 2], "a-2")
     hub.offered[0] = hub.gate(0).offer(
         hub.invitation.model_copy(update={"question": bytes(32)}), "a-2", bytes(32)
     )
-    with pytest.raises(StepRefused, match="not signed for this round"):
+    with pytest.raises(StepRefusedError, match="not signed for this round"):
         hub.gate(0).accept(hub.view(range(3)), bytes(32))
 
 
@@ -205,7 +205,7 @@ def test_an_update_for_another_view_is_not_unmasked() -> None:
     hub.invite(range(4))
     hub.train([0], hub.view(range(3)))
     hub.train([1, 2, 3])
-    with pytest.raises(StepRefused, match="signed something else"):
+    with pytest.raises(StepRefusedError, match="signed something else"):
         hub.confirm(range(4), [1])
 
 
@@ -216,10 +216,10 @@ def test_a_repeated_request_has_the_same_answer_and_masks_serve_one_update() -> 
     hub.train([0])
     assert hub.offered == offered
     assert np.array_equal(hub.masked[0], masked)
-    with pytest.raises(StepRefused, match="used for another update"):
+    with pytest.raises(StepRefusedError, match="used for another update"):
         hub.train([0], hub.view(range(3)))
     hub.changes[0, 0] += 1
-    with pytest.raises(StepRefused, match="used for another update"):
+    with pytest.raises(StepRefusedError, match="used for another update"):
         hub.train([0])
 
 
@@ -227,19 +227,19 @@ def test_an_earlier_round_cannot_be_entered_again() -> None:
     hub = trained(3)
     earlier = hub.arrivals(range(3))
     hub.invite(range(3), "a.b-1")
-    with pytest.raises(StepRefused, match="has been in that round"):
+    with pytest.raises(StepRefusedError, match="has been in that round"):
         hub.invite([0], "a-1")
-    with pytest.raises(StepRefused, match="current round"):
+    with pytest.raises(StepRefusedError, match="current round"):
         hub.gate(0).confirm(earlier)
 
 
 def test_members_are_fixed_and_a_gate_without_its_memory_is_none() -> None:
     hub = trained(4)
     hub.gates[1].memory = member.Memory(sealing_key=bytes(32))
-    with pytest.raises(StepRefused, match="lost its state"):
+    with pytest.raises(StepRefusedError, match="lost its state"):
         hub.invite([1])
     hub.invitation = hub.invitation.model_copy(update={"members": hub.invitation.members[:3]})
-    with pytest.raises(StepRefused, match="not those of the start"):
+    with pytest.raises(StepRefusedError, match="not those of the start"):
         hub.invite([0], "a-2")
 
 
@@ -252,7 +252,7 @@ def test_false_lists_of_members_are_refused() -> None:
         (dataclasses.replace(hub.gates[2], terms=QUESTION).introduce(), "same app and settings"),
     ):
         hub.invitation = hub.invitation.model_copy(update={"members": (first, second, last)})
-        with pytest.raises(StepRefused, match=cause):
+        with pytest.raises(StepRefusedError, match=cause):
             hub.invite([0])
 
 
@@ -299,7 +299,7 @@ def test_a_changed_request_is_refused_or_reveals_nothing_else() -> None:
         )
         try:
             revealed = hub.gate(0).reveal(messages.parse(messages.Unmask, changed))
-        except StepRefused:
+        except StepRefusedError:
             continue
         assert revealed.shares.items() <= allowed.items()
 

@@ -74,9 +74,9 @@ def test_a_damaged_byte_is_refused_or_changes_no_entry(
     try:
         with contextlib.closing(database.Journal(directory, FACTS)) as journal:
             assert recovered_from(journal) == before
-    except errors.JournalObsolete:
+    except errors.JournalObsoleteError:
         pytest.fail("the aggregator would delete it")
-    except errors.JournalUnusable:
+    except errors.JournalUnusableError:
         assert (directory / schema.INDEX).read_bytes() == content
     shutil.rmtree(directory)
 
@@ -86,10 +86,10 @@ def assert_refused(directory: Path, cause: str) -> None:
     # SQLite builds its -shm file again at each start.
     files = [path for path in directory.rglob("*") if path.is_file() and not path.name.endswith("-shm")]
     before = [path.read_bytes() for path in files]
-    with pytest.raises(errors.JournalDamaged, match=cause):
+    with pytest.raises(errors.JournalDamagedError, match=cause):
         database.Journal(directory, FACTS)
     assert [path.read_bytes() for path in files] == before
-    with contextlib.suppress(reader.JournalUnreadable):
+    with contextlib.suppress(reader.JournalUnreadableError):
         assert cause in damages(directory)[0]
 
 
@@ -175,7 +175,7 @@ def test_damage_during_the_replay_is_reported(tmp_path: Path) -> None:
     causes: list[str] = []
     with contextlib.closing(database.Journal(tmp_path, FACTS)) as journal:
         history = call_history.History(journal, on_damage=causes.append)
-        with pytest.raises(errors.JournalDamaged):
+        with pytest.raises(errors.JournalDamagedError):
             history.reply(entries.Outcome(message_id="b1-7", reply="b1-7"), pb.MessageHeader())
     assert causes == ["the reply to b1-7 is missing"]
 

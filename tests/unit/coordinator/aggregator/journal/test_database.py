@@ -84,17 +84,17 @@ def test_those_who_wait_are_called_when_it_is_durable(tmp_path: Path) -> None:
 def test_a_journal_of_something_else_is_refused(tmp_path: Path) -> None:
     """The message says what the journal belongs to."""
     database.Journal(tmp_path, FACTS).close()
-    with pytest.raises(errors.JournalUnusable, match="uid is uid-3, and this aggregator's is uid-4"):
+    with pytest.raises(errors.JournalUnusableError, match="uid is uid-3, and this aggregator's is uid-4"):
         database.Journal(tmp_path, FACTS | {"uid": "uid-4"})
 
 
 @pytest.mark.parametrize(
     ("is_written", "over", "facts", "want"),
     [
-        (True, False, {"app": "sha256:2"}, errors.JournalOfAnotherApp),
-        (False, False, {"app": "sha256:2"}, errors.JournalObsolete),
-        (True, True, {"app": "sha256:2"}, errors.JournalObsolete),
-        (True, False, {"app": "sha256:2", "uid": "uid-4"}, errors.JournalObsolete),
+        (True, False, {"app": "sha256:2"}, errors.JournalOfAnotherAppError),
+        (False, False, {"app": "sha256:2"}, errors.JournalObsoleteError),
+        (True, True, {"app": "sha256:2"}, errors.JournalObsoleteError),
+        (True, False, {"app": "sha256:2", "uid": "uid-4"}, errors.JournalObsoleteError),
     ],
     ids=["trained", "nothing yet", "over", "of another training"],
 )
@@ -110,7 +110,7 @@ def test_a_journal_of_another_app_is_given_up_only_if_nothing_is_lost(
     if over:
         opened.drop_arrays()
     opened.close()
-    with pytest.raises(errors.JournalUnusable, match=r"journal's (app|uid) is") as raised:
+    with pytest.raises(errors.JournalUnusableError, match=r"journal's (app|uid) is") as raised:
         database.Journal(tmp_path, of_an_app | facts)
     assert type(raised.value) is want
     later = database.Journal(tmp_path, of_an_app)
@@ -130,9 +130,9 @@ def test_what_the_disk_does_not_give_now_is_not_given_up(tmp_path: Path) -> None
     database.Journal(tmp_path / "d", FACTS | {"uid": "another"}).close()
     obsolete = {}
     for name in "abcd":
-        with pytest.raises(errors.JournalUnusable) as raised:
+        with pytest.raises(errors.JournalUnusableError) as raised:
             database.Journal(tmp_path / name, FACTS)
-        obsolete[name] = isinstance(raised.value, errors.JournalObsolete)
+        obsolete[name] = isinstance(raised.value, errors.JournalObsoleteError)
     assert obsolete == {"a": False, "b": False, "c": False, "d": True}
 
 
@@ -153,7 +153,7 @@ def test_what_only_memory_has_is_not_believed(tmp_path: Path, monkeypatch: pytes
             path.write_bytes(path.read_bytes()[:100_000] + bytes(100_000))
 
     monkeypatch.setattr(os, "posix_fadvise", forget)
-    with pytest.raises(errors.JournalDamaged, match="the reply to m2"):
+    with pytest.raises(errors.JournalDamagedError, match="the reply to m2"):
         again(tmp_path)
     assert forgotten == ["segment-00000001", schema.INDEX]
 
@@ -164,7 +164,7 @@ def test_a_training_that_is_over_may_begin_anew(tmp_path: Path) -> None:
     opened.append(with_array(opened, "m1", b"g" * 100_000))
     opened.drop_arrays()
     opened.close()
-    with pytest.raises(errors.JournalObsolete, match="was over"):
+    with pytest.raises(errors.JournalObsoleteError, match="was over"):
         database.Journal(tmp_path, FACTS)
 
 
@@ -267,7 +267,7 @@ def test_a_journal_that_cannot_be_written_says_so_from_then_on(
     callbacks: list[int] = []
     opened.when_durable(lambda: callbacks.append(1))
     for _ in range(2):
-        with pytest.raises(errors.JournalUnusable, match="cannot be written"):
+        with pytest.raises(errors.JournalUnusableError, match="cannot be written"):
             opened.commit()
     opened.close()
     assert callbacks == []

@@ -94,7 +94,7 @@ def test_a_snapshot_that_comes_too_late_deletes_nothing(
     entry = snapshot_in_segment_2(journal)
     if is_broken:
         journal.append(nodes())
-        with failing.at("aggregator.journal-sync", tmp_path), pytest.raises(errors.JournalUnusable):
+        with failing.at("aggregator.journal-sync", tmp_path), pytest.raises(errors.JournalUnusableError):
             journal.commit()
     else:
         journal.close()
@@ -181,7 +181,7 @@ def test_a_damaged_journal_of_another_app_is_not_replaced(tmp_path: Path) -> Non
         opened.append(nodes())
     with contextlib.closing(sqlite3.connect(tmp_path / schema.INDEX)) as connection, connection:
         connection.execute("delete from entries")
-    with pytest.raises(errors.JournalDamaged):
+    with pytest.raises(errors.JournalDamagedError):
         database.Journal(tmp_path, FACTS | {"app": "sha256:2"})
 
 
@@ -224,7 +224,7 @@ def test_a_snapshot_without_space_frees_only_itself(
 ) -> None:
     journal.close()
     with without_space(monkeypatch, tmp_path) as full:
-        with pytest.raises(errors.DiskFull):
+        with pytest.raises(errors.DiskFullError):
             full.compact(snapshot_in_segment_2(full), bytes(200_000), {})
         assert full.segments.numbers() == [1]
 

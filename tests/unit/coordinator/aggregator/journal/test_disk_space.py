@@ -118,7 +118,7 @@ def test_who_gave_up_does_not_wait(disk: disks.Disk) -> None:
     ended = threading.Event()
 
     def commit() -> None:
-        with pytest.raises(errors.DiskFull):
+        with pytest.raises(errors.DiskFullError):
             opened.commit()
         ended.set()
 
@@ -138,10 +138,10 @@ def test_before_anybody_listens_nobody_waits(disk: disks.Disk) -> None:
     opened.append(nodes())
     opened.close()
     disk.fill()
-    with pytest.raises((errors.DiskFull, OSError)) as raised:
+    with pytest.raises((errors.DiskFullError, OSError)) as raised:
         database.Journal(disk.path / "journal", FACTS)
-    assert isinstance(raised.value, errors.DiskFull) or durable.is_full(raised.value)
-    with pytest.raises((errors.DiskFull, OSError)):
+    assert isinstance(raised.value, errors.DiskFullError) or durable.is_full(raised.value)
+    with pytest.raises((errors.DiskFullError, OSError)):
         database.Journal(disk.path / "another", FACTS)
     disk.make_room()
     assert again(disk.path / "journal") == [nodes()]
@@ -154,7 +154,7 @@ def test_a_snapshot_that_finds_no_room_takes_none(disk: disks.Disk) -> None:
     checkpoint, size = with_snapshot(opened), arrays_bytes(disk)
     assert size > 0
     disk.fill()
-    with pytest.raises(errors.DiskFull):
+    with pytest.raises(errors.DiskFullError):
         opened.compact(checkpoint, bytes(200_000), {})
     assert arrays_bytes(disk) == 0
     opened.append(pushed("b2", "a"))
@@ -240,7 +240,7 @@ def test_a_disk_that_fails_is_not_waited_for(tmp_path: Path, monkeypatch: pytest
     monkeypatch.setattr("os.fdatasync", fails)
     opened.when_durable(lambda: callbacks.append(1))
     for _ in range(2):
-        with pytest.raises(errors.JournalUnusable, match="cannot be written"):
+        with pytest.raises(errors.JournalUnusableError, match="cannot be written"):
             opened.commit()
         monkeypatch.undo()
     opened.close()

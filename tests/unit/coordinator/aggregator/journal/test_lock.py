@@ -45,9 +45,11 @@ def test_a_second_writer_is_refused_and_removes_nothing(
     """
     before = sorted(tmp_path.rglob("*"))
     for facts in (FACTS, FACTS | {"uid": "another"}):
-        with pytest.raises(lock.Held, match="another aggregator of this training writes its journal"):
+        with pytest.raises(
+            lock.LockHeldError, match="another aggregator of this training writes its journal"
+        ):
             database.Journal(tmp_path / "journal", facts)
-    with pytest.raises(lock.Held):
+    with pytest.raises(lock.LockHeldError):
         lock.empty(tmp_path / "journal")
     assert sorted(tmp_path.rglob("*")) == before
     writer.kill()
@@ -72,7 +74,7 @@ def test_a_journal_of_no_use_is_emptied_for_the_next(tmp_path: Path) -> None:
 def test_a_journal_that_could_not_be_opened_is_free_again(tmp_path: Path) -> None:
     """The same process or another one can then remove it."""
     database.Journal(tmp_path, FACTS).close()
-    with pytest.raises(errors.JournalObsolete):
+    with pytest.raises(errors.JournalObsoleteError):
         database.Journal(tmp_path, FACTS | {"uid": "another"})
     take = (
         "import sys; from pathlib import Path; from coordinator.aggregator.journal import lock; "

@@ -164,7 +164,7 @@ def test_what_is_read_while_it_is_written_is_a_beginning_of_it(tmp_path: Path) -
             before = appended
             try:
                 contents = reader.read(tmp_path)
-            except reader.JournalUnreadable:  # written to faster than it can be read; try again
+            except reader.JournalUnreadableError:  # written to faster than it can be read; try again
                 continue
             assert not contents.broken
             assert len(contents.lines) >= max(before, contents.committed)
@@ -207,7 +207,7 @@ def test_what_is_no_journal_is_said(tmp_path: Path, content: bytes | None) -> No
     if content is not None:
         (tmp_path / schema.INDEX).write_bytes(content)
     want = {None: "there is no journal", b"": "it is empty"}.get(content, "not a database")
-    with pytest.raises(reader.JournalUnreadable, match=want):
+    with pytest.raises(reader.JournalUnreadableError, match=want):
         reader.read(tmp_path)
 
 

@@ -64,7 +64,7 @@ def test_what_the_app_does_otherwise_is_named(again: list[replay.Call], says: st
     """The error contains the first call that differs, its subject and its position in the journal."""
     past = replay.Replay([nodes(), pushed("b1", "a")])
     past.nodes(main=True)
-    with pytest.raises(replay.Diverged, match=says) as raised:
+    with pytest.raises(replay.DivergedError, match=says) as raised:
         past.push(again, main=True)
     assert "call 2 of the ServerApp" in str(raised.value)
     assert raised.value.position == 1
@@ -73,10 +73,10 @@ def test_what_the_app_does_otherwise_is_named(again: list[replay.Call], says: st
 def test_another_kind_of_call_is_another_thing() -> None:
     """Asking where it sent, sending where it asked, fetching something else."""
     past = replay.Replay([pushed("b1", "a"), nodes()])
-    with pytest.raises(replay.Diverged, match="asks for the nodes where it sent messages"):
+    with pytest.raises(replay.DivergedError, match="asks for the nodes where it sent messages"):
         past.nodes(main=True)
     past.push(calls("a"), main=True)
-    with pytest.raises(replay.Diverged, match="sends messages where it requested the nodes"):
+    with pytest.raises(replay.DivergedError, match="sends messages where it requested the nodes"):
         past.push(calls("a"), main=True)
 
 
@@ -90,7 +90,7 @@ def test_who_asked_for_hours_is_not_to_ask_as_long_again() -> None:
     assert waits.over
     counts = replay.Replay(recorded)
     assert [counts.nodes(main=True) for _ in range(52)][-1] == (ZURICH, BASEL)
-    with pytest.raises(replay.Diverged, match="asks for the nodes where it sent messages"):
+    with pytest.raises(replay.DivergedError, match="asks for the nodes where it sent messages"):
         counts.nodes(main=True)
     still = replay.Replay(recorded[:50])
     assert [still.nodes(main=True) for _ in range(4)] == [*[(ZURICH,)] * 3, None]
@@ -113,7 +113,7 @@ def test_what_was_fetched_is_fetched_again_in_the_same_portions() -> None:
     assert past.pull(ids, main=True) == (two,)
     assert past.pull(ids, main=True) == (), "it requested the nodes first; before that there was nothing"
     past.nodes(main=True)
-    with pytest.raises(replay.Diverged, match="fetches the replies to other messages"):
+    with pytest.raises(replay.DivergedError, match="fetches the replies to other messages"):
         past.pull([two.message_id], main=True)
     assert past.pull(ids, main=True) == (first,)
     assert past.unfetched(batch) == []
@@ -156,7 +156,7 @@ def test_a_start_with_another_number_of_rounds() -> None:
     for rounds, may_grow in ((3, False), (3, True), (5, True)):
         assert replay.Replay([checkpoint]).snapshot(1, rounds, may_grow=may_grow) == checkpoint
     for rounds, may_grow in ((5, False), (2, False), (2, True)):
-        with pytest.raises(replay.Diverged, match=f"is to have {rounds} rounds where it had 3 before"):
+        with pytest.raises(replay.DivergedError, match=f"is to have {rounds} rounds where it had 3 before"):
             replay.Replay([checkpoint]).snapshot(1, rounds, may_grow=may_grow)
 
 
@@ -219,16 +219,16 @@ def test_the_older_api_is_found_out(sent: list[tuple[int, entries.Node]], says: 
     past.nodes(main=True, in_phases=True)
     for number, member in sent[:-1]:
         send(past, number, member)
-    with pytest.raises(replay.Diverged, match=says) as raised:
+    with pytest.raises(replay.DivergedError, match=says) as raised:
         send(past, *sent[-1])
     assert raised.value.position == len(sent)
-    with pytest.raises(replay.Diverged, match="returns where it sent Train of round 1 before"):
+    with pytest.raises(replay.DivergedError, match="returns where it sent Train of round 1 before"):
         past.finish()
 
 
 def test_only_the_last_phase_may_lack_a_message() -> None:
     assert send(replay.Replay(phase(1, ZURICH, asks=0)), 1, BASEL) is None
-    with pytest.raises(replay.Diverged, match="sends to basel"):
+    with pytest.raises(replay.DivergedError, match="sends to basel"):
         send(replay.Replay([*phase(1, ZURICH, asks=0), nodes()]), 1, BASEL)
 
 
@@ -278,7 +278,7 @@ def test_one_entry_is_resumed_from_and_says_whether_snapshots_are_safe(
 def test_before_the_first_call_there_is_no_round_and_no_node() -> None:
     past = replay.Replay([OF_A_THREAD.model_copy(update={"round": None})])
     assert (past.round, past.position, past.known_nodes, past.nodes(main=False)) == (0, -1, (), ())
-    with pytest.raises(replay.Diverged, match=r"^the ServerApp returns where it sent Train before$"):
+    with pytest.raises(replay.DivergedError, match=r"^the ServerApp returns where it sent Train before$"):
         past.finish()
     assert replay.Replay([WAITED, OF_A_THREAD.model_copy(update={"round": None})]).round == 1
 
@@ -323,7 +323,7 @@ def test_questions_that_were_left_out_do_not_count_later(call: entries.Any) -> N
     past = replay.Replay([*[nodes(ZURICH)] * 6, nodes(BASEL, main=False), call, pushed("b9", "z")])
     assert {past.nodes(main=True) for _ in range(4)} == {(ZURICH,)}
     assert past.push(calls("a"), main=True) if call is WAITED else past.pull(["b2-7", "b2-9"], main=True)
-    with pytest.raises(replay.Diverged):
+    with pytest.raises(replay.DivergedError):
         past.nodes(main=True)
 
 
@@ -344,7 +344,7 @@ def test_the_older_api_must_repeat_a_message_of_its_first_thread() -> None:
 def test_a_question_that_was_left_out_has_the_answer_of_its_time() -> None:
     past = replay.Replay([nodes(), nodes(BASEL), *[nodes(ZURICH)] * 5, WAITED])
     assert [past.nodes(main=True) for _ in range(7)] == [(ZURICH, BASEL), (BASEL,), *[(ZURICH,)] * 5]
-    with pytest.raises(replay.Diverged):
+    with pytest.raises(replay.DivergedError):
         past.nodes(main=True)
     later_list = replay.Replay([*[nodes(ZURICH)] * 4, nodes(BASEL), nodes(main=False), WAITED])
     assert [later_list.nodes(main=True) for _ in range(5)][-1] == (BASEL,)

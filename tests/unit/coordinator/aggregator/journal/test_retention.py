@@ -203,7 +203,7 @@ def test_a_snapshot_outlives_an_app_that_does_not_send_again(tmp_path: Path) -> 
     ):
         past = replay.Replay(entry for entry, _ in later.recovered)
         assert past.snapshot(1, 9) is not None
-        with pytest.raises(replay.Diverged) as raised:
+        with pytest.raises(replay.DivergedError) as raised:
             does(past)
         later.cut(raised.value.position)
     later.close()
@@ -232,7 +232,7 @@ def test_what_an_earlier_start_had_under_way_stays(tmp_path: Path) -> None:
 def test_a_start_of_another_length_is_found() -> None:
     """It would end at another round than the one that the snapshot is of."""
     past = replay.Replay([snapshot(3, 0, 5, 9)])
-    with pytest.raises(replay.Diverged, match="is to have 4 rounds where it had 9 before"):
+    with pytest.raises(replay.DivergedError, match="is to have 4 rounds where it had 9 before"):
         past.snapshot(1, 4)
     assert past.snapshot(2, 4) is None
 

@@ -14,7 +14,7 @@ from flwr.server.strategy import aggregate as older_api
 from flwr.serverapp import strategy as flowers
 from flwr.serverapp.strategy.strategy_utils import aggregate_arrayrecords as imported_average
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.masked import rounding, strategies, supervision, updates
 from federation.flower import averages
 from federation.flower import messages as flower_messages
@@ -137,7 +137,9 @@ def test_an_own_average_is_accepted_and_every_other_rule_refused(size: int, dtyp
     for name, rule in WRONG.items():
         if dtype != "float16" or name in ("median", "largest", "first"):
             batch = Batch(singles, examples)
-            with pytest.raises(driver.TrainingOver, match=r"Own.aggregate_train reads .* \(test_supervision"):
+            with pytest.raises(
+                mailbox.TrainingOverError, match=r"Own.aggregate_train reads .* \(test_supervision"
+            ):
                 batch.aggregate(Own(rule, batch.model))
 
 
@@ -152,7 +154,7 @@ def extrapolated(singles: list[np.ndarray], examples: list[int], model: np.ndarr
 @pytest.mark.parametrize("size", [14, 5000])
 def test_a_rate_from_the_norms_of_single_updates_is_refused(size: int, dtype: str) -> None:
     batch = Batch(drawn(size, dtype))
-    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+    with pytest.raises(mailbox.TrainingOverError, match="reads single updates"):
         batch.aggregate(Own(extrapolated, batch.model))
 
 
@@ -212,7 +214,7 @@ def test_momentum_after_an_own_average_is_accepted(kind: str, size: int, dtype: 
 def test_momentum_does_not_hide_a_rule_that_begins_later(name: str, size: int) -> None:
     rules = iter([RIGHT["numpy"]] * 3 + [WRONG[name]])
     rule = with_momentum(lambda *replies: next(rules)(*replies), "heavy ball")
-    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+    with pytest.raises(mailbox.TrainingOverError, match="reads single updates"):
         rounds(rule, size, "float32", [supervision.Supervisor()] * 4)
     assert next(rules, None) is None
 
@@ -220,7 +222,7 @@ def test_momentum_does_not_hide_a_rule_that_begins_later(name: str, size: int) -
 @pytest.mark.parametrize("name", ["median", "largest", "first"])
 def test_in_half_precision_the_last_round_excuses_no_other_rule(name: str) -> None:
     rules = iter([RIGHT["numpy"]] * 3 + [WRONG[name]])
-    with pytest.raises(driver.TrainingOver, match="reads single updates"):
+    with pytest.raises(mailbox.TrainingOverError, match="reads single updates"):
         rounds(lambda *replies: next(rules)(*replies), 500, "float16", [supervision.Supervisor()] * 4)
     assert next(rules, None) is None
 
@@ -232,7 +234,7 @@ def test_after_a_snapshot_only_the_first_step_is_not_checked() -> None:
     rounds(with_momentum(RIGHT["numpy"], "Nesterov"), 40, "float32", supervisors := resumed())
     assert "did not see each result" in supervisors[-1].notes()[0]
     rules = iter([RIGHT["numpy"]] * 3 + [WRONG["median"]] * 2)
-    with pytest.raises(driver.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         rounds(lambda *replies: next(rules)(*replies), 40, "float32", resumed())
 
 
@@ -287,21 +289,21 @@ def test_a_strategy_may_look_at_replies_before_flower_averages_them() -> None:
 )
 def test_replies_that_were_changed_or_chosen_are_refused(prepare: Any, cause: str) -> None:
     batch = Batch(drawn())
-    with pytest.raises(driver.TrainingOver, match=cause):
+    with pytest.raises(mailbox.TrainingOverError, match=cause):
         batch.aggregate(Wrapper(batch, prepare))
 
 
 def test_a_strategy_that_rejects_the_replies_is_refused() -> None:
     batch = Batch(drawn())
-    with pytest.raises(driver.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         batch.aggregate(Own(lambda singles, examples, model: model, batch.model))
 
 
 @pytest.mark.parametrize("strategy", [flowers.FedMedian(), flowers.FedTrimmedAvg(beta=0.4), flowers.Krum()])
 def test_flowers_robust_strategies_are_refused_early_and_by_their_results(strategy: Any) -> None:
-    with pytest.raises(driver.TrainingOver, match="needs each cluster's own update"):
+    with pytest.raises(mailbox.TrainingOverError, match="needs each cluster's own update"):
         strategies.check(strategy)
-    with pytest.raises(driver.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         Batch(drawn()).aggregate(strategy)
 
 
@@ -319,14 +321,14 @@ def test_an_own_loop_is_judged_by_the_first_new_model_that_it_shows() -> None:
     batch = Batch(drawn())
     median = np.median(read(batch.replies), 0)
     batch.supervisor.shown({"arrays": record(batch.model)})
-    with pytest.raises(driver.TrainingOver, match="The ServerApp reads single updates"):
+    with pytest.raises(mailbox.TrainingOverError, match="The ServerApp reads single updates"):
         batch.supervisor.shown({"model": record(median)})
     assert "did not see each result" in batch.supervisor.notes()[0]
 
 
 def test_a_reply_that_is_passed_on_as_the_model_is_refused() -> None:
     batch = Batch(drawn())
-    with pytest.raises(driver.TrainingOver):
+    with pytest.raises(mailbox.TrainingOverError):
         batch.supervisor.shown({"arrays": batch.replies[0].content["arrays"]})
 
 
@@ -351,12 +353,12 @@ def test_other_combinations_of_a_sum_are_refused(rule: Rule) -> None:
     for singles in tables(3):
         batch = Batch(singles, is_summed=True)
         result = rule(read(batch.replies), batch.examples, batch.model)
-        with pytest.raises(driver.TrainingOver, match="does not add it up"):
+        with pytest.raises(mailbox.TrainingOverError, match="does not add it up"):
             batch.supervisor.shown({"table": record(result)})
 
 
 def test_fedavg_cannot_weight_a_sum() -> None:
-    with pytest.raises(driver.TrainingOver, match="weights array w by num-examples"):
+    with pytest.raises(mailbox.TrainingOverError, match="weights array w by num-examples"):
         Batch(next(tables(3)), is_summed=True).aggregate(flowers.FedAvg())
 
 

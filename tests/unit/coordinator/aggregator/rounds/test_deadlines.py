@@ -6,8 +6,8 @@ import dataclasses
 
 import pytest
 
-from coordinator.aggregator import service
 from coordinator.aggregator.exchange import bandwidth
+from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events, instructions
 from federation.api import training
 from federation.wire import frames
@@ -102,7 +102,9 @@ def test_each_direction_of_a_line_follows_its_latest_transfers():
 )
 def test_auto_is_off_on_loopback(encoding, address, advertised, used):
     assert (
-        service.traffic_settings(training.Communication(encoding=encoding), address, advertised).encoding
+        exchange_server.traffic_settings(
+            training.Communication(encoding=encoding), address, advertised
+        ).encoding
         == used
     )
 

@@ -57,7 +57,7 @@ def test_a_file_that_no_training_made(tmp_path: Path) -> None:
     (tmp_path / "store" / stored_models.MODEL).rename(file)
     copy = first_model.open_copy(config.FirstModel(url=file.as_uri()), tmp_path)
     assert copy.origin == {"url": file.as_uri(), "sha256": source.sha256}
-    with pytest.raises(first_model.Unusable, match="its SHA-256 is"):
+    with pytest.raises(first_model.UnusableModelError, match="its SHA-256 is"):
         first_model.open_copy(config.FirstModel(url=file.as_uri(), sha256="0" * 64), tmp_path / "store")
 
 
@@ -107,5 +107,5 @@ def test_names_order_and_types_are_the_apps(tmp_path: Path) -> None:
     ],
 )
 def test_a_model_that_does_not_fit(own: dict[str, list[float]], message: str) -> None:
-    with pytest.raises(first_model.Unusable, match=message):
+    with pytest.raises(first_model.UnusableModelError, match=message):
         first_model.fitted(record(w=[1.0]), record(**own), "lab/base")

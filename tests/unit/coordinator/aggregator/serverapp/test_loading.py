@@ -53,7 +53,7 @@ def test_a_wrapper_builds_from_a_manifest(name: str, tmp_path: Path) -> None:
     inner = {"strategy": "FedProx", "strategy.proximal_mu": 0.25, "strategy.min_train_nodes": 3}
     built = loading.build(name, {**arguments, **inner}).strategy  # type: ignore[attr-defined]
     assert (type(built).__name__, built.proximal_mu, built.min_train_nodes) == ("FedProx", 0.25, 3)
-    with pytest.raises(loading.StrategyInvalid, match="FedAvg takes no proximal-mu; it takes"):
+    with pytest.raises(loading.StrategyInvalidError, match="FedAvg takes no proximal-mu; it takes"):
         loading.build(name, {**arguments, "strategy.proximal_mu": 0.25})
 
 
@@ -81,7 +81,7 @@ def test_a_wrong_strategy_is_one_sentence(
     name: str, parameters: dict[str, object], want: str, tmp_path: Path
 ) -> None:
     """It names what is wrong and what there is."""
-    with pytest.raises(loading.StrategyInvalid, match=want):
+    with pytest.raises(loading.StrategyInvalidError, match=want):
         loading.from_strategy(loading.StrategySpec(name, 1, parameters))
 
 
@@ -182,12 +182,12 @@ def test_without_a_word_a_numpy_client_is_asked(tmp_path: Path) -> None:
 )
 def test_no_first_model_is_one_sentence(parameters: dict[str, object], want: str, tmp_path: Path) -> None:
     """It says where to put one."""
-    with pytest.raises(loading.StrategyInvalid, match=want):
+    with pytest.raises(loading.StrategyInvalidError, match=want):
         run(tmp_path, parameters)
 
 
 def test_a_numpy_client_without_a_first_model_is_told_so(tmp_path: Path) -> None:
-    with pytest.raises(loading.StrategyInvalid, match=r"initial-arrays.*get_parameters is missing"):
+    with pytest.raises(loading.StrategyInvalidError, match=r"initial-arrays.*get_parameters is missing"):
         run(tmp_path, {}, ClientApp(client_fn=lambda context: NumPyClient().to_client()))
 
 
@@ -240,5 +240,5 @@ def test_a_confidential_training_takes_its_first_model_only_from_the_packed_app(
     load("mine.model:first")
     load("mine:first")
     for reference in ("os:getcwd", "mine.absent:first"):
-        with pytest.raises(loading.StrategyInvalid, match="packed app"):
+        with pytest.raises(loading.StrategyInvalidError, match="packed app"):
             load(reference)

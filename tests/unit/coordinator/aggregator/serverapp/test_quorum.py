@@ -8,7 +8,7 @@ import pytest
 from flwr.app import Message, RecordDict
 from flwr.common import Code, FitRes, Status, ndarrays_to_parameters
 
-from coordinator.aggregator import driver
+from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import observer
 from federation.flower import watch
@@ -31,7 +31,7 @@ def fit(node: int, value: float) -> tuple[Proxy, FitRes]:
 @pytest.fixture
 def watched(driving: fakes.Driving):
     driving.join("kiel", "riga")
-    training_observer = observer.TrainingObserver(driving.progress, driving.driver)
+    training_observer = observer.TrainingObserver(driving.progress, app_handle.AppHandle(driving.driver))
     watching = watch.install(training_observer)
     yield training_observer
     watching.remove()
@@ -57,23 +57,25 @@ def test_rules_that_change_count_as_for_a_batch(
     set_quorum(1)
     strategies.FedAvg().aggregate_fit(2, [fit(1, 1)], failures)
     set_quorum(2)
-    observer.TrainingObserver(driving.progress, driving.driver, is_replaying=lambda: True).fit_collected(
-        2, [], failures
-    )
-    with pytest.raises(driver.TrainingOver, match=r"1 of 3 .* 1 cluster \(no link\), kiel \(no fit here\)"):
+    observer.TrainingObserver(
+        driving.progress, app_handle.AppHandle(driving.driver), is_replaying=lambda: True
+    ).fit_collected(2, [], failures)
+    with pytest.raises(
+        mailbox.TrainingOverError, match=r"1 of 3 .* 1 cluster \(no link\), kiel \(no fit here\)"
+    ):
         strategies.FedAvg().aggregate_fit(server_round=2, results=[fit(1, 1)], failures=failures)
 
 
 def test_a_round_of_the_older_api_needs_one_reply(watched: observer.TrainingObserver) -> None:
     """Flower would go on with a model that nobody has trained."""
-    with pytest.raises(driver.TrainingOver, match=r"0 of 1 cluster reported.*no link"):
+    with pytest.raises(mailbox.TrainingOverError, match=r"0 of 1 cluster reported.*no link"):
         strategies.FedAvg().aggregate_fit(1, [], [ValueError("no link")])
 
 
 def test_the_end_of_the_training_is_no_failed_client(watched: observer.TrainingObserver) -> None:
     """The older server collects a TrainingOver like any exception of a client; it is raised again."""
-    over = driver.TrainingOver("Cancelled", "deleted")
-    with pytest.raises(driver.TrainingOver, match="deleted"):
+    over = mailbox.TrainingOverError("Cancelled", "deleted")
+    with pytest.raises(mailbox.TrainingOverError, match="deleted"):
         strategies.FedAvg().aggregate_fit(1, [fit(1, 1)], [over])
 
 
@@ -93,5 +95,5 @@ def test_an_average_over_no_examples_names_the_examples(watched: observer.Traini
     results = [fit(fakes.node(name), 1) for name in ("kiel", "riga")]
     for _, result in results:
         result.num_examples = 0
-    with pytest.raises(driver.TrainingOver, match="because all clients reported 0 examples"):
+    with pytest.raises(mailbox.TrainingOverError, match="because all clients reported 0 examples"):
         strategies.FedAvg(inplace=False).aggregate_fit(1, results, [])

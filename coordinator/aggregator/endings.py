@@ -1,0 +1,131 @@
+"""Chooses the reason and the message with which a training ends."""
+
+from __future__ import annotations
+
+from coordinator.aggregator import final_report, progress_collector
+from coordinator.aggregator.serverapp import loading, observer
+from federation.api import failures, reasons
+from federation.apps import tracebacks
+from federation.flower import host
+from federation.models import divergence
+
+MAXIMUM_CAUSES = 8
+"""How many different errors of ClientApps follow the sentence of a failed training."""
+
+
+class Endings:
+    """Describes each way in which a ServerApp can end. name: the training's NAMESPACE/NAME."""
+
+    def __init__(
+        self,
+        name: str,
+        progress: progress_collector.Collector,
+        training_observer: observer.TrainingObserver,
+        app_code: tracebacks.AppCode,
+    ) -> None:
+        self._name, self._progress, self._observer, self._app_code = (
+            name,
+            progress,
+            training_observer,
+            app_code,
+        )
+
+    def describe_return(self) -> final_report.Finished:
+        """Return the end of a training whose app has returned."""
+        choice, last = self._observer.choice, self._progress.current_round
+        choice.close()
+        if (emptiness := self._check_participation()) is not None:
+            return emptiness
+        model_note = (
+            f" {choice.sentence(self._observer.round or last)}".rstrip() or self._describe_older_model()
+        )
+        if self._observer.first_model is not None and not self._observer.first_model.is_used:
+            model_note += " spec.model.from had no effect, because the app sent no model."
+        has_known_cause = self._observer.traps.has_negative_variance
+        model_note += (
+            f" {divergence.sentence(self._progress.metrics(), has_known_cause=has_known_cause)}".rstrip()
+        )
+        if empty_round := self._observer.round_without_examples:
+            model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
+        if not self._progress.is_exact:
+            model_note += f" {failures.NOT_EXACT}"
+        if not self._observer.ended_early:
+            return final_report.build(
+                reasons.TrainingReason.ALL_ROUNDS_DONE, _describe_completion(last) + model_note
+            )
+        several = choice.without_gain > 1
+        which = f"the last {choice.without_gain} rounds were" if several else "it was"
+        why = f"The training ended after round {last}, because {which} not better."
+        return final_report.build(reasons.TrainingReason.NO_MORE_GAIN, why + model_note)
+
+    def _check_participation(self) -> final_report.Finished | None:
+        """Return the failure of a training whose app has returned although no cluster has worked for it."""
+        participation, again = self._progress.participation, failures.restart_on_hub(self._name)
+        if not participation.has_sent and not self._progress.metrics():
+            why = "The ServerApp returned without sending a message, so nobody has trained"
+            step = "call its strategy's start(grid, …) with at least one round"
+            return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
+        if self._observer.round_without_examples and not self._observer.trained:
+            why = "No round has changed the model, because all replies had 0 examples"
+            step = "check the clusters' data, and the num-examples that the ClientApp reports"
+            return final_report.build(reasons.TrainingReason.NO_EXAMPLES, f"{why}; {step}, then {again}")
+        if not participation.lacks_replies(has_model=self._observer.kept[0] is not None):
+            return None
+        why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
+        if self._progress.app_failures():
+            step = f"{failures.CORRECT_THE_CLIENT_APP}, then {again}"
+            return self.describe_early_end(reasons.TrainingReason.CLIENT_APP_FAILED, f"{why}; {step}")
+        step = f"follow the steps in the clusters' entries, then {again}"
+        return self.describe_early_end(reasons.TrainingReason.QUORUM_LOST, f"{why}; {step}")
+
+    def _describe_older_model(self) -> str:
+        """Return a sentence if the stored model is not that of the last round. An app with its own loop shows
+        its model only when it sends it.
+        """
+        if (
+            self._observer.trained
+            or self._observer.arrays is None
+            or self._observer.round >= self._progress.current_round
+        ):
+            return ""
+        which = f"The model of round {self._observer.round}" if self._observer.round else "The first model"
+        return f" {which} is kept, since the app sent none after the last replies."
+
+    def describe_early_end(self, reason: str, message: str) -> final_report.Finished:
+        """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
+        causes = self._progress.app_failures() if reason in failures.MISSING_REPLIES else []
+        return final_report.build(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
+
+    def describe_app_failure(self, reason: str, action: str, error: BaseException) -> final_report.Finished:
+        traceback = self._app_code.traceback(error)
+        frames = failures.app_frames("\n".join(traceback))
+        location = f" ({frames[-1].location})" if frames else ""
+        message = (
+            f"The ServerApp {action}{location}; correct the app, then {failures.restart_on_hub(self._name)}"
+        )
+        return final_report.build(reason, message, traceback)
+
+
+def describe_exception(error: BaseException) -> str:
+    """Return what a ServerApp did, as a clause. The exception's text is in the traceback."""
+    if (app_exit := host.app_exit(error)) is None:
+        return f"raised {type(error).__name__}"
+    detail = " ".join(app_exit.message.split()).rstrip(".")
+    return f"ended with Flower's exit code {app_exit.code} ({app_exit.name}): {detail}"
+
+
+def describe_invalid_strategy(error: loading.StrategyInvalidError) -> final_report.Finished:
+    if isinstance(error, loading.StrategyUnknownError):
+        return final_report.build(reasons.TrainingReason.STRATEGY_UNKNOWN, str(error))
+    return final_report.build(reasons.TrainingReason.STRATEGY_PARAMETERS_INVALID, str(error))
+
+
+def describe_load_error(error: Exception) -> str:
+    """Return what is wrong with an app. If a module is missing, the message has the next step."""
+    if not isinstance(error.__cause__, ModuleNotFoundError):
+        return str(error)
+    return f"{error}; fix the import, or name an image that has the module in spec.server.image"
+
+
+def _describe_completion(rounds: int) -> str:
+    return f"All {rounds} rounds are done." if rounds > 1 else "The training is done."
