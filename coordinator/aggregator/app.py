@@ -87,7 +87,7 @@ class Aggregator:
         self._name = f"{config.namespace}/{config.name}"
         self._progress = progress_collector.Collector()
         for cluster, (sent, received) in config.transferred.items():
-            self._progress.transferred(cluster, sent=sent, received=received)
+            self._progress.count_bytes(cluster, sent=sent, received=received)
         self._spool = config.work_directory / "spool"
         self._run_id = node_ids.run_id(config.namespace, config.name)
         self._run_config: dict[str, Any] = {}
@@ -173,8 +173,8 @@ class Aggregator:
     def _start_service(self) -> service.Service:
         failpoints.reach("aggregator.journal-opened")
         if self._history.resumes:
-            self._progress.resumed(self._history.round, time.time())
-        self._progress.diverged(self._history.diverged or self._describe_lost_journal())
+            self._progress.resume_round(self._history.round, time.time())
+        self._progress.set_divergence(self._history.diverged or self._describe_lost_journal())
         exchange = service.Service(
             self._config,
             self._spec,
@@ -192,13 +192,13 @@ class Aggregator:
         self._observer.traps.adds_noise = self._spec.privacy.differential_privacy is not None
         self._progress.recorder.add_sink(lambda _: self._driver.request_report())
         # The service has read partly received replies by now. An unreadable one must not end the process.
-        self._journal.when_broken(functools.partial(self._end_at_once, final_report.BROKEN))
+        self._journal.set_failure_handler(functools.partial(self._end_at_once, final_report.BROKEN))
         self._history.attach(self._driver)
         return exchange
 
     def _train(self, saver: model_saving.ModelSaver) -> final_report.Finished:
         # Only a new training fails for its store. A resumed one has rounds to lose, and waits at its end.
-        if not self._history.resumes and (refusal := saver.refusal()):
+        if not self._history.resumes and (refusal := saver.check_store()):
             ended = final_report.build(reasons.TrainingReason.STORAGE_UNAVAILABLE, refusal)
         else:
             with self._noise.randomness.installed():
@@ -208,7 +208,7 @@ class Aggregator:
         return dataclasses.replace(ended, message=sentences.of_error(ended.message))
 
     def _finish_recording(self, finished: final_report.Finished, tracer: tracing.Tracer | None) -> None:
-        self._progress.app_ended()
+        self._progress.on_app_end()
         self._progress.recorder.finish(
             RECORDER_SECONDS, resumes=finished.outcome is final_report.Outcome.PAUSED
         )
@@ -300,7 +300,7 @@ class Aggregator:
         """See `MaskedGrid.fix_members`. Raises: JournalUnusableError."""
         if not self._spec.masks_updates:
             return 0
-        fact = self._journal.fact(schema.PLAIN_IDS, lambda: str(self._history.recorded_ids))
+        fact = self._journal.ensure_fact(schema.PLAIN_IDS, lambda: str(self._history.recorded_ids))
         return int(fact) if fact.isdecimal() else 0
 
     def _describe_masks(self, ended: final_report.Finished) -> list[str]:
@@ -332,7 +332,7 @@ class Aggregator:
         return store.store(finished, arrays, number, origin)
 
     def _on_divergence(self, difference: str) -> None:
-        self._progress.diverged(difference)
+        self._progress.set_divergence(difference)
         self._driver.request_report()
 
     def _read_declared_total(self) -> total_rounds.Total | None:
@@ -514,14 +514,14 @@ class Aggregator:
         if reference is not None and (spec.strategy is None or not spec.strategy.replaces_server_app):
             self._total = None
             if isinstance(rounds := run_config.get("num-server-rounds"), int):
-                self._progress.total(rounds)
+                self._progress.set_total(rounds)
             self._noise.randomness.seed_import(self._run_id, noise_sources.find(self._list_server_sources()))
             return host.load_server_app(reference, directory if self._config.app_bundle else None), run_config
         if spec.strategy is None or self._total is None:
             raise app_errors.NoSuchComponent(
                 "the app has no ServerApp and the spec names no strategy; add spec.strategy"
             )
-        self._progress.total(self._total.rounds)
+        self._progress.set_total(self._total.rounds)
         strategy_spec = loading.StrategySpec(
             spec.strategy.name, self._total.rounds, dict(spec.strategy.parameters)
         )

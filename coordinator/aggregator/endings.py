@@ -43,7 +43,7 @@ class Endings:
             model_note += " spec.model.from had no effect, because the app sent no model."
         has_known_cause = self._observer.traps.has_negative_variance
         model_note += (
-            f" {divergence.sentence(self._progress.metrics(), has_known_cause=has_known_cause)}".rstrip()
+            f" {divergence.sentence(self._progress.list_metrics(), has_known_cause=has_known_cause)}".rstrip()
         )
         if empty_round := self._observer.round_without_examples:
             model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
@@ -61,7 +61,7 @@ class Endings:
     def _check_participation(self) -> final_report.Finished | None:
         """Return the failure of a training whose app has returned although no cluster has worked for it."""
         participation, again = self._progress.participation, failures.restart_on_hub(self._name)
-        if not participation.has_sent and not self._progress.metrics():
+        if not participation.has_sent and not self._progress.list_metrics():
             why = "The ServerApp returned without sending a message, so nobody has trained"
             step = "call its strategy's start(grid, …) with at least one round"
             return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
@@ -72,7 +72,7 @@ class Endings:
         if not participation.lacks_replies(has_model=self._observer.kept[0] is not None):
             return None
         why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
-        if self._progress.app_failures():
+        if self._progress.list_app_failures():
             step = f"{failures.CORRECT_THE_CLIENT_APP}, then {again}"
             return self.describe_early_end(reasons.TrainingReason.CLIENT_APP_FAILED, f"{why}; {step}")
         step = f"follow the steps in the clusters' entries, then {again}"
@@ -93,7 +93,7 @@ class Endings:
 
     def describe_early_end(self, reason: str, message: str) -> final_report.Finished:
         """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
-        causes = self._progress.app_failures() if reason in failures.MISSING_REPLIES else []
+        causes = self._progress.list_app_failures() if reason in failures.MISSING_REPLIES else []
         return final_report.build(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
 
     def describe_app_failure(self, reason: str, action: str, error: BaseException) -> final_report.Finished:

@@ -6,17 +6,16 @@ collects the events and builds the report.
 
 from __future__ import annotations
 
-import collections
 import dataclasses
 import math
 import threading
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from coordinator.aggregator import hub_messages, participation, state_losses
+from coordinator.aggregator import hub_messages, metrics_log, participation, state_losses
 from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions
-from federation.api import failures, reasons, training
+from federation.api import failures, reasons
 from federation.api import training as training_api
 from federation.models import app_metrics, cards
 
@@ -68,22 +67,24 @@ class _Cluster:
     """The time of the last accepted reply: to a training message, if the cluster was ever asked to train."""
     trains: bool = False
     before: tuple[float, int | None] = (0.0, None)
-    """`last_update_at` and `examples` before the last reply, in case a strategy refuses it."""
+    """`last_update_at` and `list_examples` before the last reply, in case a strategy refuses it."""
     bytes_sent: int = 0
     bytes_received: int = 0
     transfer: events.Transfer | None = None
-    reason_phase: str = ""
+    reason_phase: instructions.Phase | None = None
     """The phase of the current reason, if the reason is a lasting one."""
     traceback: tuple[str, ...] = ()
     """Belongs to the next error reply, because a client sends it just before that reply."""
 
-    def update(self, state: str, reason: str, message: str, phase: str, next_step: str) -> None:
+    def update(
+        self, state: str, reason: str, message: str, phase: instructions.Phase | None, next_step: str
+    ) -> None:
         """Set the state from the round machine, but keep a lasting reason that no later reply has
         made good.
         """
         self.state = state
         counts = state == reasons.ClusterState.REPORTED
-        is_resolved = counts and phase == self.reason_phase
+        is_resolved = counts and phase is self.reason_phase
         if (
             reason in ("", reasons.ClusterReason.METRIC_MISSING)
             and self.reason in _LASTING
@@ -91,7 +92,7 @@ class _Cluster:
         ):
             return
         self.reason, self.message = reason, failures.fitted(message, MAXIMUM_TEXT_CHARACTERS)
-        self.reason_phase = phase if reason in _LASTING else ""
+        self.reason_phase = phase if reason in _LASTING else None
         self.next_step = next_step
 
     @property
@@ -119,32 +120,23 @@ class Collector:
         self._updates = participation.UpdateCounts()
         self._round = 0
         self._rounds_total = 0
-        self._phase: str = instructions.Phase.WAITING_FOR_CLIENTS
-        self._reply_phase: str = ""
+        self._round_report = instructions.ReportRound(0, instructions.Phase.WAITING_FOR_CLIENTS, "")
+        self._reply_phase: instructions.Phase | None = None
         """The phase of the last replies, also while they are aggregated."""
-        self._message = self._reason = ""
         self._obstacle = ("", "")
-        self._quorum_round: instructions.ReportRound | None = None
         self._diverged = ""
         self.state_losses: Sequence[state_losses.Loss] = ()
         self._round_started_at = 0.0
-        self._metrics: dict[tuple[int, str], Mapping[str, float]] = {}
-        self._unreported: collections.deque[tuple[int, str]] = collections.deque(maxlen=training.KEPT_METRICS)
-        """A status shows no more metrics than this, so a report does not grow while the hub is
-        unreachable.
-        """
-        self._provisional: tuple[int, str] | None = None
-        """The entry that the strategy may still replace. Reports hold it back."""
-        self._kept_round: int | None = None
+        self._metrics = metrics_log.MetricsLog()
         self._unevaluated_round: int | None = None
         self._seconds: dict[str, float] = {}
 
-    def total(self, rounds: int) -> None:
+    def set_total(self, rounds: int) -> None:
         """Set how many rounds the app plans."""
         with self._lock:
             self._rounds_total = max(self._rounds_total, rounds)
 
-    def cluster(self, report: instructions.ReportCluster, now: float) -> None:
+    def on_cluster_report(self, report: instructions.ReportCluster, now: float) -> None:
         """Process the round machine's report about one cluster. now: Unix seconds.
 
         If the strategy later refuses a reply, the reply is removed again.
@@ -158,7 +150,7 @@ class Collector:
             entry = self._clusters.setdefault(report.cluster, _Cluster())
             entry.update(report.state, report.reason, message, self._reply_phase, report.next_step)
             entry.round = report.round or entry.round
-            reported, trains = report.state is reasons.ClusterState.REPORTED, self._reply_phase == _TRAIN
+            reported, trains = report.state is reasons.ClusterState.REPORTED, self._reply_phase is _TRAIN
             is_replayed = reported and not self._reply_phase
             if report.reason in _OF_UNUSED_UPDATES and (trains or is_replayed):
                 self._updates.refused(report.cluster, report.round)
@@ -175,19 +167,17 @@ class Collector:
                 if trains and report.examples is not None:
                     entry.examples = report.examples
 
-    def round(self, report: instructions.ReportRound, now: float) -> None:
+    def on_round_report(self, report: instructions.ReportRound, now: float) -> None:
         """Process the round machine's report about the round. now: Unix seconds."""
         with self._lock:
             if report.round != self._round:
                 self._round, self._round_started_at = report.round, now
                 self._unevaluated_round = self.participation.unevaluated_round
-            self._phase, self._message, self._reason = report.phase, report.message, report.reason
+            self._round_report = report
             if report.phase in _OF_REPLIES:
                 self._reply_phase = report.phase
-            checked = report.phase is instructions.Phase.TRAIN and report.needed > 0
-            self._quorum_round = report if checked else None
 
-    def app_ended(self) -> None:
+    def on_app_end(self) -> None:
         """The last evaluation is over. Within a round, a failed reply may still be followed by a valid
         one. No message is sent again from now on.
         """
@@ -196,8 +186,9 @@ class Collector:
             for entry in self._clusters.values():
                 entry.next_step = ""
 
-    def _needs(self) -> hub_messages.Needs:
-        if (report := self._quorum_round) is None:
+    def _describe_needs(self) -> hub_messages.Needs:
+        report = self._round_report
+        if report.phase is not _TRAIN or not report.needed:
             return hub_messages.Needs()
         return hub_messages.Needs(report.asked, report.reported, frozenset(report.awaited))
 
@@ -206,7 +197,7 @@ class Collector:
         with self._lock:
             self._obstacle = reason, message
 
-    def diverged(self, difference: str) -> None:
+    def set_divergence(self, difference: str) -> None:
         """Set what the app did differently when it ran again after a crash. The hub keeps this."""
         with self._lock:
             self._diverged = difference[:MAXIMUM_TEXT_CHARACTERS]
@@ -216,15 +207,15 @@ class Collector:
         with self._lock:
             self.state_losses = losses
 
-    def resumed(self, number: int, now: float) -> None:
+    def resume_round(self, number: int, now: float) -> None:
         """Resume a round that an earlier process had started. now: Unix seconds."""
         with self._lock:
             self._round, self._round_started_at = number, now
 
-    def kept(self) -> dict[str, object]:
+    def export_state(self) -> dict[str, object]:
         """The state of the finished rounds, for `restore`."""
         with self._lock:
-            metrics = [[*key, dict(values)] for key, values in self._metrics.items()]
+            metrics = [[*key, dict(values)] for key, values in self._metrics.values.items()]
             examples = {name: entry.examples for name, entry in self._clusters.items()}
             return {"metrics": metrics, "examples": examples, "updates": self._updates.has_counted()}
 
@@ -234,15 +225,16 @@ class Collector:
             self._round = max(number, self._round)
             for round_number, phase, values in saved["metrics"]:
                 self.recorder.measured(round_number, phase, app_metrics.Recorded(values))
-                self._metrics[round_number, phase] = values
-                self._unreported.append((round_number, phase))
+                self._metrics.put((round_number, phase), values)
             for name, count in saved["examples"].items():
                 self._clusters.setdefault(name, _Cluster()).examples = count
             of_older_release = {name: True for name, count in saved["examples"].items() if count is not None}
             for name, has_counted in saved.get("updates", of_older_release).items():
                 (self._updates.accepted if has_counted else self._updates.refused)(name, number)
 
-    def replayed(self, number: int | None, kind: events.Kind, verdicts: Mapping[str, events.Verdict]) -> None:
+    def record_replay(
+        self, number: int | None, kind: events.Kind, verdicts: Mapping[str, events.Verdict]
+    ) -> None:
         """Record a phase that an earlier process had finished, with the verdict on each cluster's reply."""
         with self._lock:
             self._round = max(number or 0, self._round)
@@ -254,7 +246,7 @@ class Collector:
                 if verdict.examples:
                     self._clusters.setdefault(cluster, _Cluster()).examples = verdict.examples
 
-    def transferred(self, cluster: str, *, sent: int = 0, received: int = 0) -> None:
+    def count_bytes(self, cluster: str, *, sent: int = 0, received: int = 0) -> None:
         """Count bytes that were sent to a cluster's client or received from it."""
         with self._lock:
             entry = self._clusters.setdefault(cluster, _Cluster())
@@ -265,13 +257,13 @@ class Collector:
         with self._lock:
             self._clusters.setdefault(cluster, _Cluster()).transfer = transfer
 
-    def bytes_of(self, cluster: str) -> tuple[int, int]:
+    def get_bytes(self, cluster: str) -> tuple[int, int]:
         """Return how many bytes were sent to a cluster and received from it."""
         with self._lock:
             entry = self._clusters.get(cluster)
             return (0, 0) if entry is None else (entry.bytes_sent, entry.bytes_received)
 
-    def client_log(self, cluster: str, lines: Iterable[str]) -> None:
+    def on_client_log(self, cluster: str, lines: Iterable[str]) -> None:
         """Record the traceback of a client's next error reply, or that its restart has lost state."""
         traceback = tuple(line[:MAXIMUM_LINE_CHARACTERS] for line in lines)[-LOG_LINES:]
         if traceback == (failures.NOT_EXACT,):
@@ -286,7 +278,7 @@ class Collector:
             traceback, entry.traceback = entry.traceback, ()
             return traceback
 
-    def app_failures(self) -> list[failures.Cause]:
+    def list_app_failures(self) -> list[failures.Cause]:
         """Return the errors of ClientApps that no later reply has made good."""
         with self._lock:
             return failures.of_clusters(
@@ -297,12 +289,12 @@ class Collector:
                 if entry.reason == reasons.ClusterReason.CLIENT_APP_FAILED
             )
 
-    def spent(self, phase: str, seconds: float) -> None:
+    def add_seconds(self, phase: str, seconds: float) -> None:
         """Add to the time that was spent in a phase."""
         with self._lock:
             self._seconds[phase] = self._seconds.get(phase, 0.0) + seconds
 
-    def measured(
+    def record_metrics(
         self, round_number: int, phase: str, values: Mapping[str, object], *, first: bool = False
     ) -> app_metrics.Recorded:
         """Record the metrics of a round, and return those within the limits.
@@ -315,13 +307,10 @@ class Collector:
         with self._lock:
             key = (round_number, phase)
             self.recorder.measured(round_number, phase, recorded, first=first)
-            if not recorded.scalars or (first and key in self._metrics):
+            if not recorded.scalars or (first and key in self._metrics.values):
                 return recorded
-            if self._metrics.get(key) != recorded.scalars:
-                self._metrics[key] = recorded.scalars
-                if key in self._unreported:  # a second place would displace another round
-                    self._unreported.remove(key)
-                self._unreported.append(key)
+            if self._metrics.values.get(key) != recorded.scalars:
+                self._metrics.put(key, recorded.scalars)
         return recorded
 
     def await_strategy(self, round_number: int, phase: str) -> None:
@@ -330,29 +319,19 @@ class Collector:
         The average of the replies is known first. The strategy may then compute other metrics from them.
         """
         with self._lock:
-            self._provisional = round_number, phase
+            self._metrics.provisional = round_number, phase
 
     def confirm_metrics(self) -> None:
         """Report the metrics that `await_strategy` has held back."""
         with self._lock:
-            self._provisional = None
+            self._metrics.provisional = None
 
-    def model_kept(self, number: int) -> None:
+    def pin_round(self, number: int) -> None:
         """Have the evaluation of this round in the status, because a ModelService judges the model by it."""
         with self._lock:
-            self._kept_round = number
-            if (keys := self._in_status()) != list(self._metrics)[-training.KEPT_METRICS :]:
-                self._unreported.extend(keys)
+            self._metrics.pin_round(number)
 
-    def _in_status(self) -> list[tuple[int, str]]:
-        """Return the evaluations of the kept round and the newest other entries, oldest first."""
-        of_model = [key for key in self._metrics if key[0] == self._kept_round and key[1] != _TRAIN]
-        newest = [key for key in self._metrics if key not in of_model][
-            len(of_model) - training.KEPT_METRICS :
-        ]
-        return [key for key in self._metrics if key in of_model or key in newest]
-
-    def metrics(self) -> list[cards.RoundMetrics]:
+    def list_metrics(self) -> list[cards.RoundMetrics]:
         """Return all metrics by round and phase, for the model card. Values that are not finite
         become None.
         """
@@ -365,10 +344,10 @@ class Collector:
                         name: value if math.isfinite(value) else None for name, value in values.items()
                     },
                 }
-                for (number, phase), values in sorted(self._metrics.items())
+                for (number, phase), values in sorted(self._metrics.values.items())
             ]
 
-    def examples(self) -> dict[str, int]:
+    def list_examples(self) -> dict[str, int]:
         """Return the examples of each cluster's last update, for clusters that report them."""
         with self._lock:
             return {
@@ -390,18 +369,14 @@ class Collector:
         In both cases only the last metrics are included, because a status shows no more.
         """
         with self._lock:
-            fresh = self._in_status() if with_history else list(self._unreported)
-            self._unreported.clear()
-            if self._provisional is not None and self._provisional in fresh:
-                fresh = [key for key in fresh if key != self._provisional]
-                self._unreported.append(self._provisional)
+            fresh = self._metrics.take_for_report(with_history=with_history)
             reason, why = self._obstacle
             return hub_messages.Progress(
                 round=self._round,
                 rounds_total=self._rounds_total,
-                phase=self._phase,
-                message=why or self._message,
-                reason=reason or self._reason,
+                phase=self._round_report.phase,
+                message=why or self._round_report.message,
+                reason=reason or self._round_report.reason,
                 diverged=f"{self._diverged} {state_losses.describe(self.state_losses)}".strip(),
                 unevaluated_round=self._unevaluated_round,
                 unused_clusters=self._updates.unused(),
@@ -424,12 +399,12 @@ class Collector:
                     hub_messages.RoundMetrics(
                         number,
                         phase,
-                        app_metrics.for_status(self._metrics[number, phase], self.deciding_metric),
+                        app_metrics.for_status(self._metrics.values[number, phase], self.deciding_metric),
                     )
                     for number, phase in fresh
                 ),
                 bytes_sent=sum(entry.bytes_sent for entry in self._clusters.values()),
                 bytes_received=sum(entry.bytes_received for entry in self._clusters.values()),
                 phase_seconds=dict(self._seconds),
-                needs=self._needs(),
+                needs=self._describe_needs(),
             )

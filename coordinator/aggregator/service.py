@@ -118,7 +118,7 @@ class Service:
     async def _serve(self) -> None:
         tls.require()
         if self._guest is not None and not await self._certificate.certify_guest_key():
-            # The first certificate may have expired while the pod waited for a node. A restart gets a new one.
+            # The first certificate may have expired while the pod was pending. A restart gets a new one.
             cause = "it got no certificate for the key of its guest"
             self._on_refusal(cause)
             raise ConnectionError(cause)

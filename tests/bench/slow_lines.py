@@ -153,9 +153,9 @@ def fast_line() -> Iterator[Target]:
         _,
     ):
         for _round in range(2):
-            before = sum(federation.progress.bytes_of("zurich"))
+            before = sum(federation.progress.get_bytes("zurich"))
             model = fine_tuning.one_round(federation, model)["zurich"]
-        part = (sum(federation.progress.bytes_of("zurich")) - before) / (2 * model.nbytes)
+        part = (sum(federation.progress.get_bytes("zurich")) - before) / (2 * model.nbytes)
     yield Target("no limit: Auto sends plain", 0, max(0, 100 * (1 - part)), "% saved")
 
 

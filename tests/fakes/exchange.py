@@ -240,7 +240,7 @@ def a_grid(
     **options: Any,
 ) -> grid.HanseGrid:
     """The Grid of an app that is called by this thread; message ids begin with `prefix`."""
-    journal.fact("prefix", lambda: prefix)
+    journal.ensure_fact("prefix", lambda: prefix)
     journal.replace_fact("prefix", prefix)
     past = call_history.History(journal)
     past.attach(app_handle.AppHandle(driver))

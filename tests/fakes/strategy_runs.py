@@ -38,7 +38,7 @@ class StrategyRun:
 
     def measured(self, phase: str, name: str) -> dict[int, Any]:
         """A metric by round, as the model's card has it."""
-        entries = [entry for entry in self.federation.progress.metrics() if entry["phase"] == phase]
+        entries = [entry for entry in self.federation.progress.list_metrics() if entry["phase"] == phase]
         return {entry["round"]: entry["values"][name] for entry in entries if name in entry["values"]}  # type: ignore[misc,operator,index]
 
     @property

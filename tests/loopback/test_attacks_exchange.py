@@ -152,7 +152,7 @@ class ExchangeServer:
             raise RuntimeError("the training ended") from over
 
     def _send_and_receive(self, clusters: tuple[str, ...]) -> list[Message]:
-        self.driver.mailbox.app_may_start.result()  # as the aggregator does: an app that is not there asks nothing
+        self.driver.mailbox.app_may_start.result()  # as the aggregator does
         app_handle.AppHandle(self.driver).list_nodes()
         arrays = ArrayRecord({name: Array(value) for name, value in MODEL.items()})
         content = RecordDict({"arrays": arrays, "config": ConfigRecord({"server-round": 1})})
@@ -757,7 +757,7 @@ def test_records_of_a_hostile_header_are_read_in_bounded_time() -> None:
     header, _ = answer_to(pb.MessageHeader(message_id="m", message_type="train"))
     shape_of_many_dimensions(header, {})
     began = time.thread_time()  # not affected by other load on the machine
-    refused = verification.Verifier(checks.Limits(10**7, 10**6)).header(
+    refused = verification.Verifier(checks.Limits(10**7, 10**6)).check_header(
         messages.to_wire(Message(RecordDict(), 1, "train"), "m").header, header
     )
     assert refused is not None

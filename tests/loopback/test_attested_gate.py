@@ -13,6 +13,7 @@ import numpy as np
 import pytest
 from flwr.app import ArrayRecord, Message, Metadata, MetricRecord, RecordDict
 
+from coordinator.aggregator import certificate as aggregator_certificate
 from coordinator.aggregator import config, service
 from coordinator.aggregator.confidential import chip, confinement, guest
 from edge_agent.gate import app, attestation, upstream
@@ -240,7 +241,7 @@ def test_a_waiting_reply_leaves_after_the_owner_lists_a_further_image(scene: Sce
 
 def test_an_aggregator_that_gets_no_certificate_ends(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     """The hub then starts another one, with new credentials."""
-    monkeypatch.setattr(service, "FIRST_RENEWAL_DELAY_SECONDS", 0.0)
+    monkeypatch.setattr(aggregator_certificate, "FIRST_RENEWAL_DELAY_SECONDS", 0.0)
     scene.edge.open()
     federation, refusals = scene.federation, list[str]()
     configuration = confidential.configuration(

@@ -12,8 +12,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 
-from coordinator.aggregator import driver
-from coordinator.aggregator.driver import app_handle, mailbox
+from coordinator.aggregator.driver import admission, app_handle, mailbox
 from coordinator.aggregator.journal import errors
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history
@@ -270,7 +269,7 @@ def test_a_thread_that_comes_late_after_a_restart_finds_its_reply(
 
     The client that has the answer is kept out until then.
     """
-    monkeypatch.setattr(driver, "ADMIT_SECONDS", 0.2)
+    monkeypatch.setattr(admission, "ADMIT_SECONDS", 0.2)
 
     def echo(message: Message, _: Context) -> Message:
         return Message(message.content, reply_to=message)

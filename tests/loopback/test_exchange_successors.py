@@ -285,7 +285,7 @@ def test_a_reply_that_the_disk_does_not_give_back_comes_again(
     start(federation, proxy, uploads(update, calls))
 
     errors: queue.Queue[str] = queue.Queue()
-    federation.journal.when_broken(errors.put)
+    federation.journal.set_failure_handler(errors.put)
     with concurrent.futures.ThreadPoolExecutor(2) as pool:
         app = App(federation, [record(3)], pool)
         with monkeypatch.context() as patch:

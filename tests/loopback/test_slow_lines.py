@@ -11,8 +11,8 @@ import numpy as np
 import pytest
 from flwr.app import Message
 
-from coordinator.aggregator import service
 from coordinator.aggregator.driver import mailbox
+from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.client import downloads, saved_state
 from edge_agent.gate import local_certificates
 from federation.api import training
@@ -34,8 +34,10 @@ edge = gated_edge.edge
 @pytest.fixture
 def federation(tmp_path, request, monkeypatch):
     # On a busy machine a link stays frozen for longer than keepalive allows.
-    monkeypatch.setattr(service, "QUIET_SECONDS", 86_400)
-    monkeypatch.setattr(service, "PING_ANSWER_SECONDS", 86_400)  # also how long TCP bears a full window
+    monkeypatch.setattr(exchange_server, "QUIET_SECONDS", 86_400)
+    monkeypatch.setattr(
+        exchange_server, "PING_ANSWER_SECONDS", 86_400
+    )  # also how long TCP bears a full window
     monkeypatch.setattr(exchange_call, "CHANNEL_OPTIONS", ())
     options = {"encoding": training.Encoding.DIFFERENCES, **getattr(request, "param", {})}
     with fakes.Federation(tmp_path, **options) as running:

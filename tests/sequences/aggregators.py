@@ -72,7 +72,7 @@ class Journal:
             if entry.counted is not None
         ]
 
-    def when_durable(self, callback) -> None:
+    def call_when_durable(self, callback) -> None:
         callback()
 
     def wait_for_space(self, on_change) -> None: ...
@@ -96,14 +96,14 @@ class Aggregator:
         self.journal = volume.journals[settings.uid]
         self.journal.reopen(settings.retry)
         self.progress = progress_collector.Collector()
-        self.progress.total(ROUNDS)
+        self.progress.set_total(ROUNDS)
         self.expected: set[str] = set()
         self.exit: tuple[int, str] | None = None
         self._entry = self._link = self._finished = self._rules = self._roster = self._stop = None
         self._models_in_use, self._was_full = None, False
         resumes_in = len(self.journal.rounds) or None
         if resumes_in:
-            self.progress.resumed(resumes_in, world.now())
+            self.progress.resume_round(resumes_in, world.now())
         self._machine = machine.RoundMachine(
             f"{settings.namespace}/{settings.name}",
             self._with_graces(round_rules.of_spec(self.spec)),
@@ -236,7 +236,7 @@ class Aggregator:
             asked = {node: f"{len(rounds) + 1}-{self.journal.number}-{node}" for node, _ in nodes}
             rounds.append(Round(asked, self.world.loop.time()))
             await self._play(again=False)
-        self.progress.measured(ROUNDS, "Evaluate", {"accuracy": self.spec.app.run_config["accuracy"]})
+        self.progress.record_metrics(ROUNDS, "Evaluate", {"accuracy": self.spec.app.run_config["accuracy"]})
         self.handle.finish()
 
     def _read_first_model(self) -> None:

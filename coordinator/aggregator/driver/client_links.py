@@ -101,7 +101,7 @@ class ClientLinks:
 
     def call_when_durable(self, call: Callable[[], object]) -> None:
         """Make a call on the event loop, once the journal's present entries are on the disk."""
-        self._journal.when_durable(functools.partial(self._loop.call_soon_threadsafe, call))
+        self._journal.call_when_durable(functools.partial(self._loop.call_soon_threadsafe, call))
 
     def terminate(self, node: int, reason: str, message: str) -> None:
         if session := self._sessions.pop(node, None):

@@ -92,9 +92,9 @@ class Driver:
             case instructions.ConfirmReply(message_id, node):
                 self._links.confirm(ledger.wire_id(message_id, node), node)
             case instructions.ReportCluster():
-                self._progress.cluster(instruction, self.clock.unix_now())
+                self._progress.on_cluster_report(instruction, self.clock.unix_now())
             case instructions.ReportRound():
-                self._progress.round(instruction, self.clock.unix_now())
+                self._progress.on_round_report(instruction, self.clock.unix_now())
             case instructions.CloseBatch(batch_id, settled_ids, missing_ids):
                 self._messages.close_batch(batch_id, settled_ids, missing_ids)
             case instructions.WakeAt(due):

@@ -145,5 +145,5 @@ class OpenMessages:
     def _record(
         self, push: payloads.Push, result: Message | None, transfer: assembly.Transfer | None
     ) -> None:
-        transferred = self._progress.bytes_of(self._machine.cluster(push.node))
+        transferred = self._progress.get_bytes(self._machine.cluster(push.node))
         self._progress.recorder.settled(push.message_id, result, transfer, transferred)

@@ -88,7 +88,7 @@ class Client:
         return delta_encoding.decode(difference, length, (self.request.arrays if self.request else {}).get)
 
     def _sink(self, entry: pb.ArrayEntry) -> codec.Sink:
-        return self.arriving().sink(entry)
+        return self.arriving().open_sink(entry)
 
     def arriving(self) -> incoming.Reply:
         """Return the reply that is being received. If there is none, start one."""
@@ -101,7 +101,7 @@ class Client:
         """Drop the received part of a reply, and ignore the rest of it."""
         self._parts.forget(self.node)
         if reply is not None:
-            self._has_wasted = self._has_wasted or reply.stored
+            self._has_wasted = self._has_wasted or reply.uses_disk
             reply.refuse()
 
     def resume_reply(self, record: partial_replies.Record, attachment: bytes) -> None:
@@ -123,7 +123,7 @@ class Client:
         """Record how much of a reply was received, if it is still incomplete."""
         part = self.incoming.part
         if part is not None and part.transfer_id == transfer_id and self.reply is not None:
-            partial_reply = self.reply.record(self.cluster, self.node, part)
+            partial_reply = self.reply.to_partial_record(self.cluster, self.node, part)
             if partial_reply is not None:
                 self._parts.put(*partial_reply)
 
@@ -280,7 +280,7 @@ class Session:
                 self.traffic.sending(together)
                 await self._write(together)
                 sent = sum(len(frame.data) for frame in together if isinstance(frame, frames.Chunk))
-                self._client.progress.transferred(self._client.cluster, sent=sent)
+                self._client.progress.count_bytes(self._client.cluster, sent=sent)
             elif is_active:
                 await self._wake.wait()
             else:

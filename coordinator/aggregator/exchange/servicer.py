@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from coordinator.aggregator.confidential import guest as guests
 
 _OLDER_LIBRARY = re.compile(r"No module named 'federation\.|cannot import name '\w+' from 'federation")
-"""How the import of a library of Hanse fails at an edge whose release lacks it."""
+"""How the import of a library of Hanse fails at an edge whose version lacks it."""
 
 log = logs.get_logger(__name__)
 
@@ -113,7 +113,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._traffic: dict[str, traffic.Traffic] = {}
         for record, attachment in journal.partial_replies.read():
             if node_of(record.cluster) == record.node:
-                self._client(record.cluster).resume_reply(record, attachment)
+                self._ensure_client(record.cluster).resume_reply(record, attachment)
 
     def add_to_server(self, server: grpc.aio.Server) -> None:
         """Register with `server`, using the frames of `federation.wire.frames`."""
@@ -169,12 +169,12 @@ class Exchange(pb_grpc.ExchangeServicer):
         if len(opening) != 1:
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="hello comes alone")
         (first,) = opening
-        # Check this only after the hello: while a client writes, it could lose the denial.
+        # Deny only after reading the hello. A client that is still writing might not see the reason.
         self._admit(context)
         if isinstance(first, frames.Chunk):
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a session begins with hello")
         if first.WhichOneof("body") == "failure":
-            self._failed_to_load(identity.cluster, first.failure)
+            self._on_load_failure(identity.cluster, first.failure)
             return
         if first.WhichOneof("body") != "hello":
             raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a session begins with hello")
@@ -183,8 +183,8 @@ class Exchange(pb_grpc.ExchangeServicer):
             raise denials.Denied(agreed)
         failpoints.reach("aggregator.hello-heard")
         await self._driver.admission.wait_until_admitted(self._node_of(identity.cluster))
-        client = self._client(identity.cluster)
-        # First take over partly received replies: a restarted client gets its message again.
+        client = self._ensure_client(identity.cluster)
+        # Handle the events of a reply that an earlier process has received in part, before the hello counts.
         self._feed(client, list)
         session = client_sessions.Session(
             client,
@@ -203,7 +203,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             # they must be stored first.
             if client.storing is not None:
                 await asyncio.wait({client.storing})
-            await self._written(client)
+            await self._wait_until_durable(client)
             offer = first.hello.output_offer
             wants_output = self._output is not None and self._output.wants(client.cluster, offer)
             await session.welcome(agreed, self._run_id, wants_output=wants_output)
@@ -221,7 +221,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             session.close()
             self._driver.on_disconnected(client.node, session)
 
-    async def _written(self, client: client_sessions.Client) -> None:
+    async def _wait_until_durable(self, client: client_sessions.Client) -> None:
         """Wait until all complete replies of a client are durable in the journal."""
         if client.checking:  # cancelling this wait must not cancel the checks
             await asyncio.wait(set(client.checking))
@@ -229,12 +229,12 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     async def _confirm_again(self, client: client_sessions.Client, transfer_id: str) -> None:
         """Tell a client that a repeated reply is stored, so that it can delete it."""
-        await self._written(client)
+        await self._wait_until_durable(client)
         del client.repeated[transfer_id]
         client.confirm_transfer(transfer_id)
         self._traffic[client.cluster].reply_confirmed(transfer_id)
 
-    def _client(self, cluster: str) -> client_sessions.Client:
+    def _ensure_client(self, cluster: str) -> client_sessions.Client:
         if cluster not in self._clients:
             node = self._node_of(cluster)
             self._traffic[cluster] = traffic.Traffic(
@@ -256,7 +256,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             )
         return self._clients[cluster]
 
-    def _failed_to_load(self, cluster: str, failure: pb.ClientFailure) -> None:
+    def _on_load_failure(self, cluster: str, failure: pb.ClientFailure) -> None:
         cluster_reasons = {reason.value for reason in reasons.ClusterReason}
         reason = (
             failure.reason if failure.reason in cluster_reasons else reasons.ClusterReason.APP_NOT_LOADABLE
@@ -270,7 +270,7 @@ class Exchange(pb_grpc.ExchangeServicer):
             self._output.wants(cluster, pb.OUTPUT_OFFER_LINES)  # it has sent no hello
             self._output.write(cluster, failure.output)
         log.error("client app not loadable", cluster=cluster, reason=str(reason), detail=message)
-        self._progress.client_log(cluster, failure.log_tail[-progress_collector.LOG_LINES :])
+        self._progress.on_client_log(cluster, failure.log_tail[-progress_collector.LOG_LINES :])
         self._driver.handle(
             events.NodeRemoved(self._node_of(cluster), reason, message, self._driver.clock.now())
         )
@@ -281,13 +281,13 @@ class Exchange(pb_grpc.ExchangeServicer):
         session: client_sessions.Session,
         requests: AsyncIterator[Sequence[pb.ClientFrame | frames.Chunk]],
     ) -> None:
-        async for frame in _frames(requests):
+        async for frame in _flatten(requests):
             if client.storing is not None:
                 await asyncio.wait({client.storing})
             if not session.open:
                 return
             if isinstance(frame, frames.Chunk):
-                self._progress.transferred(client.cluster, received=len(frame.data))
+                self._progress.count_bytes(client.cluster, received=len(frame.data))
                 session.receiving(frame)
                 self._feed(client, functools.partial(client.incoming.chunk, frame))
                 if client.incoming.arrived_bytes >= client.keep_at:
@@ -310,15 +310,15 @@ class Exchange(pb_grpc.ExchangeServicer):
                     session.traffic.downloaded(frame.received.transfer_id)
                     session.announce_encoding()
                     if client.outbox.received(frame.received):
-                        self._driver.request_report()  # the status shows the sent bytes while the client trains
+                        self._driver.request_report()  # so that the status shows the sent bytes
                 case "log":
                     lines = frame.log.lines[-progress_collector.LOG_LINES :]
-                    self._progress.client_log(client.cluster, lines)
+                    self._progress.on_client_log(client.cluster, lines)
                 case "output":
                     if self._output is not None:
                         self._output.write(client.cluster, frame.output)
                 case "failure":
-                    self._failed_to_load(client.cluster, frame.failure)
+                    self._on_load_failure(client.cluster, frame.failure)
                     return
                 case other:
                     raise denials.Denied(
@@ -333,7 +333,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         except codec.WireError as error:
             self._refuse_transfer(client, error)
         except OSError as error:
-            self._not_stored(client, error)
+            self._on_disk_error(client, error)
 
     def _keep_part(self, client: client_sessions.Client) -> None:
         """Record how much of a reply has arrived, once the client's earlier replies are durable.
@@ -348,12 +348,12 @@ class Exchange(pb_grpc.ExchangeServicer):
         self._journal.partial_replies.keep_only(self._is_expected)
         keep = functools.partial(client.keep, part.transfer_id)
         loop = asyncio.get_running_loop()
-        self._journal.when_durable(functools.partial(loop.call_soon_threadsafe, keep))
+        self._journal.call_when_durable(functools.partial(loop.call_soon_threadsafe, keep))
 
     def _is_expected(self, node: int, transfer_id: str) -> bool:
         return self._driver.find_request(outbox.answered_by(transfer_id) or "", node) is not None
 
-    def _not_stored(self, client: client_sessions.Client, error: OSError, how: str = "be stored") -> None:
+    def _on_disk_error(self, client: client_sessions.Client, error: OSError, how: str = "be stored") -> None:
         """End the aggregator. The client keeps an unconfirmed reply and sends it again."""
         client.reply = None
         self._journal.fail(f"a reply of {client.cluster} could not {how}: {error}")
@@ -394,7 +394,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 if not self._handle_events(client):
                     return
         except OSError as error:
-            self._not_stored(client, error)
+            self._on_disk_error(client, error)
         finally:
             client.storing = None
             self._disk_space.stop_waiting(f"reply of {client.cluster}")
@@ -407,21 +407,23 @@ class Exchange(pb_grpc.ExchangeServicer):
             client.outbox.received(pb.TransferReceived(transfer_id=answered))
         if answered != header.reply_to_message_id:
             text = f"{header.message_id[:100]} says that it answers {header.reply_to_message_id[:100]}"
-            refused = _unreadable(client, text)
+            refused = _refuse_as_unreadable(client, text)
         else:
             self._driver.on_reply_header(client.node, header)
             sent = self._driver.find_request(answered, client.node)
             try:
-                if sent is None:  # the state machine has the reason, and nothing is written
-                    refused = _unreadable(client, "its message is no longer open")
+                if sent is None:  # the state machine discards it as late or unknown
+                    refused = _refuse_as_unreadable(client, "its message is no longer open")
                 else:
                     # An error reply may contain other data, which is ignored.
-                    refused = None if header.HasField("error") else self._verifier.header(sent.header, header)
+                    refused = (
+                        None if header.HasField("error") else self._verifier.check_header(sent.header, header)
+                    )
                     if header.HasField("error") and header.records:
-                        refused = _unreadable(client, "it has both an error and records")
+                        refused = _refuse_as_unreadable(client, "it has both an error and records")
             except Exception as error:
                 log.exception("reply not readable", cluster=client.cluster)
-                refused = _unreadable(client, error)
+                refused = _refuse_as_unreadable(client, error)
         if refused is not None:
             client.drop(client.arriving())
             client.request = None  # its differences are not decoded
@@ -439,7 +441,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         sent = self._driver.find_request(message_id, client.node)
         if sent is None:  # nothing to compare with, so the state machine decides and the reply is never used
             client.drop(reply)
-            self._refuse(client, message_id, _unreadable(client, "it came too late to be checked"))
+            self._refuse(client, message_id, _refuse_as_unreadable(client, "it came too late to be checked"))
             return
         try:
             verdict: events.Verdict
@@ -447,22 +449,23 @@ class Exchange(pb_grpc.ExchangeServicer):
                 header.error.reason = header.error.reason[: wire_limits.MAX_REASON_CHARACTERS]
                 verdict = events.Errored(header.error.code, header.error.reason)
             else:
-                verdict = await self._verifier.values(sent, header, reply)
-                # The drifts of invented clusters would tell the hub about the others' updates.
+                verdict = await self._verifier.check_values(sent, header, reply)
+                # A confidential aggregator records no drift. The hub could add clusters with known updates,
+                # and learn about the others from the angles to these.
                 compares = self._progress.recorder.compares and self._guest is None
                 if compares and isinstance(verdict, events.Accepted):
                     transfer.read_sketch = functools.partial(drift.read_sketch, sent, header, reply)
                     if sum(len(source) for source in sent.arrays.values()) > HELD_MODEL_BYTES:
                         await asyncio.to_thread(transfer.finish)
-            message = self._message(client, sent.header, header, reply)
+            message = self._build_message(client, sent.header, header, reply)
         except Exception as error:  # any exception that a hostile reply causes becomes its refusal
             # an error of the disk, not of a parser
             if isinstance(error, OSError) and error.errno is not None:
-                self._not_stored(client, error, "be read from the disk")
+                self._on_disk_error(client, error, "be read from the disk")
                 return
             log.exception("reply not readable", cluster=client.cluster)
             client.drop(reply)
-            self._refuse(client, message_id, _unreadable(client, error))
+            self._refuse(client, message_id, _refuse_as_unreadable(client, error))
             return
 
         def build(answered_id: str) -> Message:
@@ -470,14 +473,14 @@ class Exchange(pb_grpc.ExchangeServicer):
             return message
 
         transfer.checks_seconds = self._progress.recorder.now() - transfer.ended_at
-        entry = reply.written(message_id, client.node, verdict, header)
+        entry = reply.to_entry(message_id, client.node, verdict, header)
         received = payloads.ReceivedReply(message_id, verdict, build, entry, transfer)
         self._driver.on_reply(client.node, received)
         if self._journal.partial_replies.has_transfer(client.node, header.message_id):
             forget = functools.partial(self._journal.partial_replies.forget, client.node, header.message_id)
-            self._journal.when_durable(forget)
+            self._journal.call_when_durable(forget)
 
-    def _message(
+    def _build_message(
         self,
         client: client_sessions.Client,
         sent: pb.MessageHeader,
@@ -491,11 +494,13 @@ class Exchange(pb_grpc.ExchangeServicer):
         header.run_id = self._run_id
         header.created_at, header.ttl_seconds = time.time(), max(sent.ttl_seconds, 1.0)
         header.message_type, header.group_id = sent.message_type, sent.group_id
-        return flower_messages.to_flower(header, reply.array_of)
+        return flower_messages.to_flower(header, reply.open_array)
 
     def _refuse(self, client: client_sessions.Client, message_id: str, refused: events.Refused) -> None:
         entry = entries.Received(message_id=message_id, node=client.node, verdict=entries.verdict_of(refused))
-        self._driver.on_reply(client.node, payloads.ReceivedReply(message_id, refused, _never, (entry, b"")))
+        self._driver.on_reply(
+            client.node, payloads.ReceivedReply(message_id, refused, _fail_to_build, (entry, b""))
+        )
 
     def _refuse_transfer(self, client: client_sessions.Client, error: codec.WireError) -> None:
         """A reply's bytes are invalid or too many. The refusal becomes the answer to its message."""
@@ -510,22 +515,22 @@ class Exchange(pb_grpc.ExchangeServicer):
         reason = reasons.UpdateViolation.TOO_LARGE if too_large else reasons.UpdateViolation.UNREADABLE
         client.refused_transfer = client.transfer_id
         text = f"the reply of {client.cluster} was refused: {error}"
-        self._refuse(client, message_id, checks.refusal(reason, text))
+        self._refuse(client, message_id, checks.refuse(reason, text))
 
 
 _Frame = TypeVar("_Frame")
 
 
-async def _frames(requests: AsyncIterator[Sequence[_Frame]]) -> AsyncIterator[_Frame]:
+async def _flatten(requests: AsyncIterator[Sequence[_Frame]]) -> AsyncIterator[_Frame]:
     async for together in requests:
         for frame in together:
             yield frame
 
 
-def _unreadable(client: client_sessions.Client, why: object) -> events.Refused:
+def _refuse_as_unreadable(client: client_sessions.Client, why: object) -> events.Refused:
     text = f"the reply of {client.cluster} cannot be read: {why}"
-    return checks.refusal(reasons.UpdateViolation.UNREADABLE, text)
+    return checks.refuse(reasons.UpdateViolation.UNREADABLE, text)
 
 
-def _never(_: str) -> Message:
+def _fail_to_build(_: str) -> Message:
     raise AssertionError("a refused reply is never handed on")

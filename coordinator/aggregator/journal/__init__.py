@@ -12,6 +12,7 @@ during the crash. The random generators are seeded (`federation/flower/randomnes
 
 - `schema` names the files and formats.
 - `entries` defines what is recorded, `database` writes it, and `segments` stores the bytes of arrays.
+  `write_buffer` holds what is not durable yet, and `disk_faults` handles a full or failing disk.
 - `reader` reads a journal, `damage` checks it, and `recovery` decides whether the training resumes from it.
 - `replay` finds the answer to each call, and `message_ids` names new messages.
 - `reopening` prepares the journal of a failed training for a retry, with the help of `masked_attempts`.

@@ -12,7 +12,7 @@ Bytes are flushed to the disk (fsync):
 Everything else is written without waiting. A killed process loses nothing that it wrote, flushed or not.
 
 When the disk is full, new entries stay in memory and are not reported as durable (`wait_for_space`). When the
-disk fails, the process ends (`when_broken`), because the state of pages after a failed flush is unknown. The
+disk fails, the process ends (`set_failure_handler`), because the state of pages after a failed flush is unknown. The
 next process reads what is on the disk and resumes from there.
 """
 
@@ -29,6 +29,7 @@ from typing import TypeVar
 
 from coordinator.aggregator.journal import (
     backups,
+    disk_faults,
     disk_space,
     entries,
     errors,
@@ -40,6 +41,7 @@ from coordinator.aggregator.journal import (
     schema,
     segments,
     smb_shares,
+    write_buffer,
 )
 from federation.system import durable, failpoints, operating_system
 from federation.telemetry import logs
@@ -63,7 +65,7 @@ class Journal:
         facts: what the journal belongs to, such as the training's uid. A journal with other facts is not
             used.
 
-        Raises: JournalObsoleteError if it belongs to something else, or the training cannot be resumed from it;
+        Raises: JournalObsoleteError if it belongs to something else, or no training can resume from it;
             JournalOfAnotherAppError if only the app differs, and there are entries to resume from;
             JournalDamagedError; lock.LockHeldError if another process writes it; DiskFullError;
             JournalUnusableError if it has a newer format, or the disk cannot be read or written; OSError.
@@ -71,21 +73,12 @@ class Journal:
         durable.make_directory(directory, mode=0o700)
         self._directory = directory
         self.disk_space = disk_space.DiskSpace(directory)
-        self._waits_for_space = False
-        self._retries_stopped = threading.Event()
-        # Appending never waits for the disk: the file has its own lock, which is acquired before the other
-        # one.
-        self._file_lock = threading.Lock()
-        self._lock = threading.Lock()
-        self._writing = False
-        self._unwritten: list[tuple[entries.Any, bytes]] = []
-        self._unwritten_facts: dict[str, str] = {}
-        self._waiting: list[Callable[[], object]] = []
+        self._faults = disk_faults.DiskFaults()
+        self._buffer = write_buffer.WriteBuffer()
+        self._file_lock = threading.Lock()  # acquire it before the buffer's lock
         self._wake = threading.Event()
         self._flush_now = threading.Event()
         self._closed = False
-        self._broken: Exception | None = None
-        self._on_broken: Callable[[str], object] = lambda _: None
         with contextlib.ExitStack() as resources:
             resources.callback(os.close, lock.hold(directory))
             self.segments = segments.Segments(directory / schema.ARRAYS)
@@ -107,11 +100,11 @@ class Journal:
             )
             resources.callback(os.close, self._committed)
             self._resources = resources.pop_all()
-        self.segments.on_read_error = self._read_failed
+        self.segments.on_read_error = self._faults.report_failed_read
         self.facts = contents.facts
         """The facts of earlier processes."""
         self.recovered = [(line.entry, line.number) for line in contents.lines if line.entry is not None]
-        """The entries of earlier processes with their numbers, in order. See `attachment`."""
+        """The entries of earlier processes with their numbers, in order. See `read_attachment`."""
         self.partial_replies = partial_replies.PartialReplies(
             directory / schema.UNFINISHED,
             lambda record: partial_replies.can_resume(record, (entry for entry, _ in self.recovered)),
@@ -123,7 +116,7 @@ class Journal:
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
 
-    def attachment(self, number: int) -> bytes:
+    def read_attachment(self, number: int) -> bytes:
         """Return the attachment of an entry in `recovered` that no snapshot has replaced since.
 
         It is not cached, because the attachments of all replies may not fit into memory.
@@ -135,25 +128,20 @@ class Journal:
                 rows = self._reader.execute("select attachment from entries where number = ?", (number,))
                 return bytes(rows.fetchone()[0])
         except sqlite3.Error as error:
-            self._read_failed(error)
+            self._faults.report_failed_read(error)
             raise errors.JournalUnusableError(f"the journal cannot be read: {error}") from error
 
-    def when_broken(self, call: Callable[[str], object]) -> None:
+    def set_failure_handler(self, call: Callable[[str], object]) -> None:
         """Set the callback for disk errors. It gets part of a sentence on any thread until `stop_retrying` is
         called.
 
         It must end the process like a kill, because nothing may depend on data that is not on the disk.
         """
-        self._on_broken = call
+        self._faults.on_failure = call
 
     def fail(self, why: str) -> None:
         """Report that the disk failed while arrays were read or written. why: part of a sentence."""
-        log.error("disk of the journal failed", error=why)
-        if not self._retries_stopped.is_set():
-            self._on_broken(why)
-
-    def _read_failed(self, error: Exception) -> None:
-        self.fail(f"the journal cannot be read: {error}")
+        self._faults.report(why)
 
     def wait_for_space(self, listener: Callable[[str], object]) -> None:
         """From now on, writers wait while the disk is full, until `stop_retrying` is called.
@@ -161,38 +149,36 @@ class Journal:
         listener: called with a sentence when the disk is full, and with an empty string when there is space
             again. It is called on any thread, with locks held.
         """
-        self._waits_for_space = True
+        self._faults.waits_for_space = True
         self.disk_space.listen(listener)
 
     def stop_retrying(self) -> None:
         """The training has ended, so full or failing disks no longer matter."""
-        self._retries_stopped.set()
+        self._faults.end_training()
 
     def append(self, entry: entries.Any, attachment: bytes = b"") -> None:
         """Add an entry. It is written at the next flush at the latest."""
-        with self._lock:
-            self._unwritten.append((entry, attachment))
+        with self._buffer.lock:
+            self._buffer.add_entry(entry, attachment)
             self.grown_bytes += entries.reply_bytes(entry, attachment)
             for array in entries.stored_in(entry):
                 self.segments.mark_referenced(array.segment, array.offset)
 
     def append_fact(self, name: str, value: str) -> None:
         """Set a fact without waiting for the disk. It is written together with the appended entries."""
-        with self._lock:
-            self._unwritten_facts[name] = value
+        self._buffer.add_fact(name, value)
 
-    def when_durable(self, call: Callable[[], object]) -> None:
+    def call_when_durable(self, call: Callable[[], object]) -> None:
         """Call `call` when everything appended until now is durable; never, if the disk fails.
 
         It is called at once if that is already so, otherwise soon, on the journal's thread or on that of a
         commit.
         """
-        with self._lock:
+        with self._buffer.lock:
             if self._closed:
                 return
-            if pending := bool(self._unwritten or self._unwritten_facts or self._waiting or self._writing):
-                self._waiting.append(call)
-        if pending:
+            is_deferred = self._buffer.defer(call)
+        if is_deferred:
             self._wake.set()
         else:
             call()
@@ -207,16 +193,16 @@ class Journal:
 
         Raises: JournalUnusableError, also if an earlier write has failed.
         """
-        self._flushed(lambda: None)
+        self._run_after_flush(lambda: None)
 
-    def position(self) -> int:
+    def read_position(self) -> int:
         """Return the number of the last entry, after everything that was appended is durable.
 
         Raises: JournalUnusableError.
         """
-        return self._flushed(lambda: self._number)
+        return self._run_after_flush(lambda: self._number)
 
-    def number_of(self, position: int) -> int:
+    def get_number(self, position: int) -> int:
         """Return the number of the entry at this position in `recovered`, from 0; 0 if there is none."""
         return self.recovered[position][1] if position >= 0 else 0
 
@@ -231,7 +217,7 @@ class Journal:
         Raises: DiskFullError, with nothing changed; OSError if the snapshot's arrays cannot be synced. Then
         its segments are deleted, so that they take no space from entries. JournalUnusableError.
         """
-        snapshot_segments = _segments_of([snapshot])
+        snapshot_segments = _collect_segments([snapshot])
         try:
             failpoints.reach("aggregator.snapshot-sync")
             self.segments.sync(snapshot_segments)  # other writers need not wait for this
@@ -248,9 +234,9 @@ class Journal:
         self, snapshot: entries.Snapshot, attachment: bytes, late_messages: Mapping[str, tuple[str, str]]
     ) -> None:
         with self._file_lock:
-            if self._closed or self._broken is not None:
+            if self._closed or self._faults.failed_write is not None:
                 return
-            with self._failures():
+            with self._translate_errors():
                 lines = self._connection.execute("select number, line from entries order by number")
                 stored = {number: entries.read(line) for number, line in lines}
                 rows = [(number, entry) for number, entry in stored.items() if number <= snapshot.until]
@@ -280,12 +266,12 @@ class Journal:
             self._delete_unused_segments([snapshot, *(stored[number] for number in stored.keys() - replaced)])
 
     def _delete_unused_segments(self, stored: Iterable[entries.Any]) -> None:
-        used = _segments_of(stored)
-        with self._lock:
-            unwritten = _segments_of(entry for entry, _ in self._unwritten)
+        used = _collect_segments(stored)
+        with self._buffer.lock:
+            unwritten = _collect_segments(self._buffer.list_entries())
             self.segments.keep_only(used | unwritten | self.partial_replies.segments())
 
-    def fact(self, name: str, make: Callable[[], str]) -> str:
+    def ensure_fact(self, name: str, make: Callable[[], str]) -> str:
         """Return a fact, or create and write it if it is missing. Raises: JournalUnusableError."""
         return self._write_fact("insert or ignore into facts values (?, ?)", name, make())
 
@@ -295,7 +281,7 @@ class Journal:
 
     def _write_fact(self, statement: str, name: str, value: str) -> str:
         def work() -> str:
-            with self._failures():
+            with self._translate_errors():
                 self._connection.execute(statement, (name, value))
                 row = self._connection.execute("select value from facts where name = ?", (name,)).fetchone()
             failpoints.reach("aggregator.fact-written")
@@ -307,17 +293,17 @@ class Journal:
         """Copy the journal before `cut` removes finished rounds. Raises: JournalUnusableError."""
 
         def work() -> None:
-            with self._failures():
+            with self._translate_errors():
                 backups.create(self._directory, self._connection, current_round)
 
-        self._flushed(work)
+        self._run_after_flush(work)
 
     def cut(self, entries_kept: int) -> None:
         """Keep only the first `entries_kept` entries in `recovered`. Raises: JournalUnusableError."""
 
         def work() -> None:
-            last = self.number_of(entries_kept - 1)
-            with self._failures():
+            last = self.get_number(entries_kept - 1)
+            with self._translate_errors():
                 os.ftruncate(self._committed, 0)
                 operating_system.sync(self._committed)
                 self._connection.execute("delete from entries where number > ?", (last,))
@@ -325,7 +311,7 @@ class Journal:
             self._number = last
             failpoints.reach("aggregator.journal-cut")
 
-        self._flushed(work)
+        self._run_after_flush(work)
 
     def reopen(self, retry: int) -> None:
         """Open the failed phase again, once for each value of `spec.retry`. Call it before the replay.
@@ -348,7 +334,7 @@ class Journal:
             facts[schema.DISCARDED_IDS] = " ".join(reopening.list_discarded_ids(self.recovered, changes))
 
         def work() -> None:
-            with self._failures():
+            with self._translate_errors():
                 os.ftruncate(self._committed, 0)
                 operating_system.sync(self._committed)
                 self._connection.execute("begin immediate")
@@ -363,7 +349,7 @@ class Journal:
                 self._connection.executemany("insert or replace into facts values (?, ?)", facts.items())
                 self._connection.execute("commit")
 
-        self._flushed(work)
+        self._run_after_flush(work)
         self.facts = {**self.facts, **facts}
         revised = ((changes.get(number, entry), number) for entry, number in self.recovered)
         self.recovered = [(entry, number) for entry, number in revised if entry is not None]
@@ -380,12 +366,12 @@ class Journal:
 
     def _record_dropped(self) -> None:
         with contextlib.suppress(errors.JournalUnusableError):
-            self.fact(schema.DROPPED, lambda: "the training is over")
+            self.ensure_fact(schema.DROPPED, lambda: "the training is over")
 
     def close(self) -> None:
         """Write the remaining entries if possible, and close the file. No callback is called afterwards."""
         with self._file_lock:
-            with self._lock:
+            with self._buffer.lock:
                 if self._closed:
                     return
                 self._closed = True
@@ -407,18 +393,18 @@ class Journal:
                 with self._file_lock:
                     return work()
             except errors.DiskFullError:
-                if not self._waits_for_space or self._retries_stopped.wait(disk_space.RETRY_SECONDS):
+                if not self._faults.wait_before_retry():
                     raise
 
-    def _flushed(self, work: Callable[[], _Result]) -> _Result:
+    def _run_after_flush(self, work: Callable[[], _Result]) -> _Result:
         """Write and sync the appended entries, run `work`, and call the waiting callbacks."""
         calls: list[Callable[[], object]] = []
 
-        def both() -> _Result:
+        def flush_and_work() -> _Result:
             calls.extend(self._flush())  # keep them even if `work` then finds no space
             return work()
 
-        result = self._write(both)
+        result = self._write(flush_and_work)
         for call in calls:
             call()
         return result
@@ -429,23 +415,17 @@ class Journal:
 
         Raises: DiskFullError, JournalUnusableError.
         """
-        if self._broken is not None:
-            raise errors.JournalUnusableError(
-                f"the journal cannot be written: {self._broken}"
-            ) from self._broken
-        with self._lock:
-            batch, self._unwritten = self._unwritten, []
-            calls, self._waiting = self._waiting, []
-            facts, self._unwritten_facts = self._unwritten_facts, {}
-            self._writing = bool(batch or facts)
-        if not batch and not facts:
-            return calls
+        self._faults.raise_if_broken()
+        pending = self._buffer.begin_write()
+        if not pending.has_content:
+            return pending.callbacks
+        batch, facts = pending.rows, pending.facts
         rows: list[tuple[int, str, bytes, int]] = []
         try:
-            with self._failures():
+            with self._translate_errors():
                 failpoints.reach("aggregator.journal-sync")
                 # First sync the bytes, then write the entry that refers to them.
-                self.segments.sync(_segments_of(entry for entry, _ in batch))
+                self.segments.sync(_collect_segments(entry for entry, _ in batch))
                 failpoints.reach("aggregator.arrays-synced")
                 for number, (entry, attachment) in enumerate(batch, self._number + 1):
                     line = entries.write(entry)
@@ -459,10 +439,7 @@ class Journal:
                 self._connection.execute("commit")
                 failpoints.reach("aggregator.entries-written")
         except errors.DiskFullError as error:
-            with self._lock:
-                self._unwritten[:0], self._waiting[:0] = batch, calls
-                self._unwritten_facts = facts | self._unwritten_facts
-                self._writing = False
+            self._buffer.put_back(pending)
             self.disk_space.start_waiting(
                 "journal", sum(len(line) + len(attachment) for _, line, attachment, _ in rows), error
             )
@@ -471,12 +448,12 @@ class Journal:
         self._number += len(batch)
         with contextlib.suppress(OSError):  # a lower number is valid too, so it is not synced either
             os.pwrite(self._committed, self._number.to_bytes(8), 0)
-        self._writing = False
-        return calls
+        self._buffer.end_write()
+        return pending.callbacks
 
     @contextlib.contextmanager
-    def _failures(self) -> Iterator[None]:
-        """Convert errors of SQLite and the disk to DiskFullError, with nothing changed, or to JournalUnusableError.
+    def _translate_errors(self) -> Iterator[None]:
+        """Convert errors to DiskFullError, with nothing changed, or to JournalUnusableError.
 
         After JournalUnusableError nothing can be written any more.
         """
@@ -488,15 +465,9 @@ class Journal:
                     self._connection.execute("rollback")  # some errors have already done this
                 if not self._connection.in_transaction:
                     raise errors.DiskFullError(f"the journal cannot be written: {error}") from error
-            raise self._break(error) from error
+            raise self._faults.report_failed_write(error) from error
         except OSError as error:  # of a sync; then it is unknown what was written
-            raise self._break(error) from error
-
-    def _break(self, error: Exception) -> errors.JournalUnusableError:
-        self._broken = error
-        unusable = errors.JournalUnusableError(f"the journal cannot be written: {error}")
-        self.fail(str(unusable))
-        return unusable
+            raise self._faults.report_failed_write(error) from error
 
     # -- the thread ------------------------------------------------------------------------------
 
@@ -509,17 +480,16 @@ class Journal:
                 self._flush_now.wait(FLUSH_DELAY_SECONDS)
             delay = None
             with self._file_lock:
-                with self._lock:
-                    if self._closed:
-                        return
-                    if not self._waiting and not self._flush_now.is_set():
-                        continue
+                if self._closed:
+                    return
+                if not self._buffer.has_callbacks and not self._flush_now.is_set():
+                    continue
                 self._flush_now.clear()
                 try:
                     calls = self._flush()
                 except errors.DiskFullError:
                     delay = disk_space.RETRY_SECONDS
-                    self._flush_now.set()  # the clock is stopped until it is written
+                    self._flush_now.set()  # try again even without a waiter: the round's clock stands still
                     continue
                 except errors.JournalUnusableError:
                     continue
@@ -548,5 +518,5 @@ def _prepare(connection: sqlite3.Connection, facts: Mapping[str, str]) -> None:
     connection.execute("commit")
 
 
-def _segments_of(batch: Iterable[entries.Any]) -> frozenset[int]:
+def _collect_segments(batch: Iterable[entries.Any]) -> frozenset[int]:
     return frozenset(array.segment for entry in batch for array in entries.stored_in(entry))

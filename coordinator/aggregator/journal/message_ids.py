@@ -29,7 +29,7 @@ class MessageIds:
         """
         self._journal = journal
         self.last_number = recorded_ids
-        self.course = self._prefix = journal.fact(schema.PREFIX, _word)
+        self.course = self._prefix = journal.ensure_fact(schema.PREFIX, _word)
         """It changes when entries are discarded or opened again."""
         self._last_numbers: dict[str, int | None] = {self._prefix: None}
         """By prefix; None: no limit."""

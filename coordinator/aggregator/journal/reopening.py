@@ -25,10 +25,10 @@ def plan_changes(recorded: Numbered, prefix: str, facts: Mapping[str, str]) -> C
 
     prefix: for new message ids; no message has it yet.
     """
-    phase = _last_phase(recorded)
+    phase = _find_last_phase(recorded)
     attempt = masked_attempts.parse(facts.get(schema.ATTEMPT, ""))
     if not phase or _has_gone_on(recorded, phase):
-        return _stale_lists(recorded)
+        return _discard_stale_lists(recorded)
     last = phase[max(phase)]
     if attempt.batch_ids[-1:] == (last.batch_id,):
         return _reopen_attempt(recorded, attempt, prefix, facts)
@@ -89,7 +89,7 @@ def _discard_batches(recorded: Numbered, batch_ids: Collection[str]) -> Changes:
         is_reply = isinstance(entry, entries.Received | entries.Dropped) and entry.message_id in message_ids
         if is_result or is_reply:
             removed[number] = None
-    return removed | _stale_lists([pair for pair in recorded if pair[1] not in removed])
+    return removed | _discard_stale_lists([pair for pair in recorded if pair[1] not in removed])
 
 
 def _reopen_batches(
@@ -118,14 +118,14 @@ def _reopen_batches(
                 changes[entry_number] = None
                 used_ids.add(entry.message_id)
         messages = tuple(
-            _renamed(message, prefix) if message.message_id in used_ids else message
+            _rename(message, prefix) if message.message_id in used_ids else message
             for message in pushed.messages
         )
         changes[number] = pushed.model_copy(update={"messages": messages})
     return changes
 
 
-def _last_phase(recorded: Numbered) -> dict[int, entries.Pushed]:
+def _find_last_phase(recorded: Numbered) -> dict[int, entries.Pushed]:
     """Return the last batch for which the app waited, by its number. Flower's older API has one batch for
     each client, which its threads send.
     """
@@ -157,7 +157,7 @@ def _has_gone_on(recorded: Numbered, phase: Mapping[int, entries.Pushed]) -> boo
     )
 
 
-def _stale_lists(recorded: Numbered) -> Changes:
+def _discard_stale_lists(recorded: Numbered) -> Changes:
     """Remove the lists of nodes after the last other call, so that the app asks who is there now."""
     stale: Changes = {}
     for entry, number in reversed(recorded):
@@ -168,6 +168,6 @@ def _stale_lists(recorded: Numbered) -> Changes:
     return stale
 
 
-def _renamed(message: entries.SentMessage, prefix: str) -> entries.SentMessage:
+def _rename(message: entries.SentMessage, prefix: str) -> entries.SentMessage:
     _, number, node = message.message_id.rsplit("-", 2)
     return message.model_copy(update={"message_id": f"{prefix}-{number}-{node}"})

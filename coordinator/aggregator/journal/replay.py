@@ -238,7 +238,7 @@ class Replay:
         return [message for message in pushed.messages if message.message_id not in self._fetched]
 
     def nodes(self, *, main: bool, in_phases: bool = False) -> tuple[entries.Node, ...] | None:
-        """Return the nodes that the app received at this call; None if the call is live. Raises: DivergedError."""
+        """Return the nodes that the app got at this call; None if it is live. Raises: DivergedError."""
         if not main:
             return None if self.over else self._nodes_before(self._next_position())
         if in_phases and self._pushed and self._pushed[0].position == self._next_position():
@@ -257,7 +257,7 @@ class Replay:
         return entry.nodes
 
     def push(self, calls: Sequence[Call], *, main: bool, in_phases: bool = False) -> Batch | None:
-        """Return the batch that the app sent at this call; None if the call is live. Raises: DivergedError."""
+        """Return the batch that the app sent at this call; None if it is live. Raises: DivergedError."""
         fingerprints = [(call.node, call.fingerprint) for call in calls]
         if main:
             if not self._main:

@@ -93,7 +93,7 @@ class MaskedGrid(grid.HanseGrid):
         self._observer.check_model = lambda arrays: self.check_result({"": arrays})
         self._one_round = threading.Lock()
         self._strangers: set[int] = set()
-        self._member_nodes = [node.node for node in super()._nodes()][: gate_terms.MAXIMUM_MEMBERS]
+        self._member_nodes = [node.node for node in super()._list_nodes()][: gate_terms.MAXIMUM_MEMBERS]
         attempt = self._attempt = _Attempt(0)
         identities = self._ask(
             attempt,
@@ -145,16 +145,16 @@ class MaskedGrid(grid.HanseGrid):
         ]
         return [*self.supervisor.notes(), *self._rounding.notes(), *limits]
 
-    def _phase(self, messages: Iterable[Message]) -> grid.Phase | None:
-        phase = super()._phase(messages)
+    def _build_phase(self, messages: Iterable[Message]) -> grid.Phase | None:
+        phase = super()._build_phase(messages)
         if not self._one_round.locked():  # the app has accepted the last replies
             self._attempt = None
         if phase is not None and phase.sent[0][0].has_content():
             self.check_result(dict(phase.sent[0][0].content))
         return phase
 
-    def _nodes(self) -> list[entries.Node]:
-        nodes = super()._nodes()
+    def _list_nodes(self) -> list[entries.Node]:
+        nodes = super()._list_nodes()
         for stranger in {node.node for node in nodes} - {*self._member_nodes, *self._strangers}:
             self._strangers.add(stranger)
             why = (
@@ -173,8 +173,8 @@ class MaskedGrid(grid.HanseGrid):
     def _exchange(self, phase: grid.Phase, timeout: float | None) -> list[Message]:
         headers = [outgoing.header for _, outgoing in phase.sent]
         if phase.kind is events.Kind.TRAIN:
-            plan = self._train_plan(headers)
-        elif phase.kinds != {events.Kind.QUERY} or (plan := self._query_plan(headers)) is None:
+            plan = self._plan_training(headers)
+        elif phase.kinds != {events.Kind.QUERY} or (plan := self._plan_query(headers)) is None:
             return super()._exchange(phase, timeout)  # a gate tells the app if it must withhold arrays
         if plan is not None:
             for header in headers:
@@ -182,29 +182,29 @@ class MaskedGrid(grid.HanseGrid):
         with self._one_round:
             attempt = self._attempt = _Attempt(phase.number, timeout)
             try:
-                replies = self._masked_round(phase, attempt)
+                replies = self._run_attempt(phase, attempt)
             except messages.StepRefusedError as refusal:
                 self._give_up(attempt, str(refusal))
             if sum(not reply.has_error() for reply in replies) == len(phase.sent):
                 self._attempt = None
             return replies
 
-    def _begin(self, phase: grid.Phase, *, waits: bool) -> replay.Batch:
-        batch = super()._begin(phase, waits=waits)
+    def _assign_ids(self, phase: grid.Phase, *, waits: bool) -> replay.Batch:
+        batch = super()._assign_ids(phase, waits=waits)
         if (attempt := self._attempt) is not None and attempt.thread == threading.get_ident():
             attempt.add_batch(batch.pushed.batch_id)
         return batch
 
-    def _capability(self, headers: Sequence[pb.MessageHeader]) -> messages.Capability:
+    def _find_common_capability(self, headers: Sequence[pb.MessageHeader]) -> messages.Capability:
         """Return what the gates of all of these messages can do."""
         capabilities = dict(zip(self._member_nodes, self._capabilities, strict=True))
         return min(
             capabilities.get(header.destination_node_id, messages.Capability.UNKNOWN) for header in headers
         )
 
-    def _train_plan(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
+    def _plan_training(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
         """A message without floats asks for counts, unless Flower's own code will average the replies."""
-        capability = self._capability(headers)
+        capability = self._find_common_capability(headers)
         types = (
             npy.dtype_of(entry.dtype) for record in headers[0].records for entry in record.arrays.entries
         )
@@ -215,20 +215,20 @@ class MaskedGrid(grid.HanseGrid):
             return None
         return messages.Plan(has_model=has_model, has_own_arrays=capability is messages.Capability.OWN_ARRAYS)
 
-    def _query_plan(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
+    def _plan_query(self, headers: Sequence[pb.MessageHeader]) -> messages.Plan | None:
         """Return None if the replies cannot be summed."""
         nodes = {header.destination_node_id for header in headers}
         is_one_question = len({messages.question_of(header) for header in headers}) == 1
         is_summable = is_one_question and len(headers) == len(nodes) >= gate_terms.MINIMUM_MEMBERS
-        if not is_summable or self._capability(headers) < messages.Capability.OWN_ARRAYS:
+        if not is_summable or self._find_common_capability(headers) < messages.Capability.OWN_ARRAYS:
             return None
         return messages.Plan(has_model=False, has_own_arrays=True)
 
-    def _masked_round(self, phase: grid.Phase, attempt: _Attempt) -> list[Message]:
+    def _run_attempt(self, phase: grid.Phase, attempt: _Attempt) -> list[Message]:
         # 1. Gates make their keys for this round.
-        invitation = self._invitation(phase)
+        invitation = self._build_invitation(phase)
         offered = self._ask(
-            attempt, dict.fromkeys(invitation.invited, invitation), messages.Offered, self._is_offer_of
+            attempt, dict.fromkeys(invitation.invited, invitation), messages.Offered, self._is_valid_offer
         )
         trains = phase.kind is events.Kind.TRAIN
         if not trains and len(offered) < gate_terms.MINIMUM_MEMBERS:  # a query may ask for metrics only
@@ -251,12 +251,14 @@ class MaskedGrid(grid.HanseGrid):
         for _, outgoing in sent:
             messages.attach(outgoing.header, current.view)
         received = super()._exchange(dataclasses.replace(phase, sent=sent), attempt.timeout)
-        readable = self._readable(attempt, current, sent[0][1], received)
+        readable = self._read_updates(attempt, current, sent[0][1], received)
         if not any(update.arrays for update in readable.values()) and (readable or not trains):
             replies = [updates.with_arrays(update.reply, {}) for update in readable.values()]
-            return _by_node([*replies, *self._errors(phase, attempt, received)])  # there is nothing to unmask
-        arrived = self._summable(attempt, current, readable)
-        errors = self._errors(phase, attempt, received)
+            return _sort_by_node(
+                [*replies, *self._build_errors(phase, attempt, received)]
+            )  # there is nothing to unmask
+        arrived = self._select_summable(attempt, current, readable)
+        errors = self._build_errors(phase, attempt, received)
         if not arrived:
             raise messages.StepRefusedError("too few updates of members that know each other have arrived")
         if trains and len(arrived) < len(phase.sent) and not self._history.is_replaying:
@@ -305,9 +307,9 @@ class MaskedGrid(grid.HanseGrid):
         are_plain = outbox.number_of(sent[0][1].header.message_id) <= self._plain_ids
         replies = [update.reply for update in arrived.values()]
         app_replies = self.supervisor.replies(replies, combined, are_plain=are_plain, number=phase.number)
-        return _by_node([*app_replies, *errors])
+        return _sort_by_node([*app_replies, *errors])
 
-    def _invitation(self, phase: grid.Phase) -> messages.Invitation:
+    def _build_invitation(self, phase: grid.Phase) -> messages.Invitation:
         headers = [outgoing.header for _, outgoing in phase.sent]
         if any(record.name == "fitins.parameters" for record in headers[0].records):
             strategies.refuse_messages("The ServerApp uses a workflow of Flower's older API")
@@ -326,7 +328,7 @@ class MaskedGrid(grid.HanseGrid):
     def _has_signed(self, member: int, digest: bytes, signature: bytes) -> bool:
         return keys.is_signed(self._members[member].gate_key, digest, signature)
 
-    def _is_offer_of(self, member: int, offered: messages.Offered) -> bool:
+    def _is_valid_offer(self, member: int, offered: messages.Offered) -> bool:
         offer = offered.offer
         return offer.member == member and self._has_signed(member, offer.digest(), offer.signature)
 
@@ -345,7 +347,7 @@ class MaskedGrid(grid.HanseGrid):
             messages.attach(outgoing.header, request)
             phase.sent.append((message, outgoing))
         answers = {}
-        for member, reply in self._with_content(
+        for member, reply in self._skip_errors(
             attempt, super()._exchange(phase, attempt.timeout) if requests else ()
         ):
             try:
@@ -359,7 +361,7 @@ class MaskedGrid(grid.HanseGrid):
             attempt.fail(self._member_nodes[member], _NO_REPLY, instructions.MESSAGE_EXPIRED)
         return answers
 
-    def _with_content(self, attempt: _Attempt, replies: Iterable[Message]) -> Iterable[tuple[int, Message]]:
+    def _skip_errors(self, attempt: _Attempt, replies: Iterable[Message]) -> Iterable[tuple[int, Message]]:
         """Yield the replies that are no errors, with their members."""
         for reply in replies:
             node = reply.metadata.src_node_id
@@ -370,18 +372,18 @@ class MaskedGrid(grid.HanseGrid):
             else:
                 yield self._member_nodes.index(node), reply
 
-    def _readable(
+    def _read_updates(
         self, attempt: _Attempt, current: rules.Round, sent: codec.OutgoingMessage, received: list[Message]
     ) -> dict[int, updates.Update]:
         readable = {}
-        for member, reply in self._with_content(attempt, received):
+        for member, reply in self._skip_errors(attempt, received):
             try:
                 readable[member] = updates.read(reply, sent, current, self._members[member].gate_key)
             except messages.StepRefusedError as refusal:
                 self._refuse(attempt, member, str(refusal))
         return readable
 
-    def _summable(
+    def _select_summable(
         self, attempt: _Attempt, current: rules.Round, readable: Mapping[int, updates.Update]
     ) -> dict[int, updates.Update]:
         """Return the updates that have the most common arrays and hide each other."""
@@ -400,7 +402,7 @@ class MaskedGrid(grid.HanseGrid):
         attempt.fail(self._member_nodes[member], why)
         self._report_refusal(self._member_nodes[member], attempt.number, why)
 
-    def _errors(self, phase: grid.Phase, attempt: _Attempt, received: list[Message]) -> list[Message]:
+    def _build_errors(self, phase: grid.Phase, attempt: _Attempt, received: list[Message]) -> list[Message]:
         """Return an error reply for each cluster that has failed until now."""
         own_errors = {reply.metadata.src_node_id: reply for reply in received if reply.has_error()}
         return [
@@ -414,11 +416,11 @@ class MaskedGrid(grid.HanseGrid):
         if self._history.is_replaying:
             return
         recorder = self._progress.recorder
-        for reply in self._errors(phase, attempt, []):
+        for reply in self._build_errors(phase, attempt, []):
             node = reply.metadata.src_node_id
             cluster = self._clusters[node]
             recorder.sent(phase.number, phase.kind.value, {cluster: cluster})
-            recorder.settled(cluster, reply, None, self._progress.bytes_of(cluster))
+            recorder.settled(cluster, reply, None, self._progress.get_bytes(cluster))
             if reply.error.code not in _OF_THE_HUB:
                 self._report_refusal(node, phase.number, reply.error.reason or "")
 
@@ -436,5 +438,5 @@ class MaskedGrid(grid.HanseGrid):
         )
 
 
-def _by_node(replies: Iterable[Message]) -> list[Message]:
+def _sort_by_node(replies: Iterable[Message]) -> list[Message]:
     return sorted(replies, key=lambda reply: reply.metadata.src_node_id)

@@ -75,7 +75,7 @@ def _cluster(
         "hanse.drift": reply.drift,
     }
     attributes = {**about, **{key: value for key, value in figures.items() if value not in (None, "")}}
-    error = "" if reply.outcome in ("Reported", "") else reply.message or reply.outcome
+    error = "" if reply.outcome in (round_history.REPORTED, "") else reply.message or reply.outcome
     cluster_attributes = {**about, "hanse.cluster": name}
     parts = tuple(
         Span(part, *times, cluster_attributes) for part, times in _parts(reply, start, received, settled)

@@ -2,5 +2,6 @@
 
 `machine` (nodes and time) extends `batches` (messages and replies), which extends the ledger in `records`.
 `events` are its inputs, `instructions` its outputs, and `transitions` has the tables of states.
-`round_rules` has the rules that a round must meet, such as the quorum. Start reading in `machine`.
+`round_rules` has the rules that a round must meet, such as the quorum. `retries` decides which errors get
+another attempt, and `node_list` has the nodes that the app sees. Start reading in `machine`.
 """

@@ -12,6 +12,7 @@ from coordinator.aggregator.rounds import (
     deadlines,
     events,
     instructions,
+    node_list,
     records,
     retries,
     round_rules,
@@ -28,9 +29,6 @@ from federation.api import failures, reasons, release, training
 _REMEMBERED_MESSAGES = 10_000
 _REMEMBERED_OF_EACH_NODE = 100
 
-# The kinds of timers. At equal times, those that end single messages come before those that close a batch.
-EXPIRY, GRACE, DEADLINE, ROUND_GRACE, RETRY, THREADS = range(6)
-
 
 class Batches(records.Ledger):
     """Handles everything that happens to batches and messages."""
@@ -45,12 +43,11 @@ class Batches(records.Ledger):
         self._collected: events.RepliesCollected | None = None  # until it is accepted
         self._blocked: dict[str | None, round_rules.Violation] = {}  # by batch; None for `_collected`
         self._numbers = 0
-        self._fresh_list_due = True  # the next NodesAsked updates the list of nodes
-        self._asks = 0  # the number of NodesAsked since a batch was last opened or closed
+        self._node_list = node_list.NodeList(now)
 
     # -- Batches ----------------------------------------------------------------------------------
 
-    def _batch_pushed(self, pushed: events.BatchPushed) -> None:
+    def _on_batch_pushed(self, pushed: events.BatchPushed) -> None:
         if pushed.batch_id in self._open_batches:
             raise transitions.LocalProtocolError(f"batch {pushed.batch_id}", "Open", "batch pushed")
         for outgoing in pushed.messages:
@@ -89,7 +86,7 @@ class Batches(records.Ledger):
             )
             begins_round |= pushed.sender is events.Sender.OLDER_API
         self._open_batches[batch.batch_id] = batch
-        self._fresh_list_due, self._asks = True, 0
+        self._node_list.on_batch(may_shrink=True)
         for outgoing in pushed.messages:
             message = records.MessageRecord(
                 outgoing.message_id, outgoing.node, self._numbers, batch, outgoing.expires_at
@@ -103,7 +100,7 @@ class Batches(records.Ledger):
             self._training_round.asked.update(message.node for message in batch.messages)
             self._training_round.active_at = self._now
         batch.pending = {message.node: self._node(message.node).name for message in batch.in_order()}
-        if not self._live:
+        if not self._is_live:
             self._abandon(batch, *self._end)
             return
         if not pushed.again:
@@ -113,14 +110,14 @@ class Batches(records.Ledger):
             if begins_round and self._fail_if_too_few(batch):
                 return
         if length is not None:
-            self._set_timer(self._now + length, DEADLINE, batch.batch_id)
+            self._set_timer(self._now + length, records.Timer.DEADLINE, batch.batch_id)
         for message in batch.messages:
             if message.expires_at is not None:
-                self._set_timer(message.expires_at, EXPIRY, message.message_id)
+                self._set_timer(message.expires_at, records.Timer.EXPIRY, message.message_id)
             self._offer(message)
         self._check_batch(batch)
 
-    def _rules_changed(self, rules: round_rules.RoundRules) -> None:
+    def _on_rules_changed(self, rules: round_rules.RoundRules) -> None:
         """Check the current round again. Its batches keep their rules, except for a lowered quorum."""
         self._rules = rules
         for batch in list(self._open_batches.values()):
@@ -136,7 +133,7 @@ class Batches(records.Ledger):
         cluster whose client is starting counts for a while, so that a raised quorum does not fail the
         training at once.
         """
-        nodes = [node for node in self._all_nodes() if node.wanted or node.removed]
+        nodes = [node for node in self._list_nodes() if node.wanted or node.removed]
         missing = [node for node in nodes if not node.reachable and not node.may_begin(self._now)]
         able = len(nodes) - len(missing)
         if able >= batch.rules.needed(batch.rules.quorum, tolerant=batch.tolerant):
@@ -164,7 +161,7 @@ class Batches(records.Ledger):
             return  # its reply is the next event
         elif not node.reachable:
             why = node.why or "it is not connected"
-            self._settle(message, MessageFact.NODE_GONE, _unavailable(node, why), why)
+            self._settle(message, MessageFact.NODE_GONE, _make_unavailable_error(node, why), why)
         elif node.state is transitions.Node.CONNECTED:
             self._step_message(message, MessageFact.LINK_BACK)
             self._emit(instructions.SendMessage(message.message_id, node.node))
@@ -197,11 +194,13 @@ class Batches(records.Ledger):
             return
         if batch.extended_until is not None:  # the cluster with the latest deadline may have replied
             self._move_deadline(batch, deadlines.end_of(batch))
-        if batch.checked and not self._enforce(self._tally(batch), batch.rules, batch.round, batch.batch_id):
+        if batch.checked and not self._enforce(
+            self._count_replies(batch), batch.rules, batch.round, batch.batch_id
+        ):
             return
         if not batch.unsettled and retries.awaits_others(batch, self._training_round, self._rules, self._now):
             if (due := self._training_round.active_at + retries.THREADS_SECONDS) > self._now:
-                self._set_timer(due, THREADS, batch.batch_id)
+                self._set_timer(due, records.Timer.THREADS, batch.batch_id)
         elif not batch.unsettled:
             self._close(batch)
         elif batch.is_overdue:
@@ -219,16 +218,16 @@ class Batches(records.Ledger):
             self._close_without(batch, why, reasons.ClusterReason.ENOUGH_REPORTED)
         elif batch.grace_until is None and batch.rules.grace_seconds is not None and batch.has_needed:
             batch.grace_until = self._now + batch.rules.grace_seconds
-            self._set_timer(batch.grace_until, ROUND_GRACE, batch.batch_id)
+            self._set_timer(batch.grace_until, records.Timer.ROUND_GRACE, batch.batch_id)
 
-    def _tally(self, batch: records.BatchRecord) -> round_rules.Tally:
-        failed = batch.failed | self._missed_deadline(batch) if batch.is_overdue else batch.failed
+    def _count_replies(self, batch: records.BatchRecord) -> round_rules.Tally:
+        failed = batch.failed | self._list_overdue(batch) if batch.is_overdue else batch.failed
         pending = batch.recipients - len(batch.reported) - len(failed)
         return round_rules.Tally(
             batch.recipients, len(batch.reported), pending, failed.values(), batch.tolerant
         )
 
-    def _missed_deadline(self, batch: records.BatchRecord) -> dict[int, round_rules.Failure]:
+    def _list_overdue(self, batch: records.BatchRecord) -> dict[int, round_rules.Failure]:
         missed = {}
         for node in map(self._node, batch.pending):
             message = next(message for message in node.open.values() if message.batch is batch)
@@ -241,7 +240,7 @@ class Batches(records.Ledger):
         return missed
 
     def _check_collected(self) -> None:
-        if (collected := self._collected) is None or not self._live:
+        if (collected := self._collected) is None or not self._is_live:
             return
         by_node = {
             node: round_rules.Failure(self._node(node).name, why)
@@ -279,7 +278,7 @@ class Batches(records.Ledger):
         If the batch has too few replies, the deadline also begins after the last wait for quota.
         """
         if batch.waits and len(batch.reported) < max(1, batch.rules.needed(batch.recipients)):
-            batch.opened_at = self._after_quota_waits(batch.opened_at, batch.pending)
+            batch.opened_at = self._skip_quota_waits(batch.opened_at, batch.pending)
         end = deadlines.end_of(batch)
         if batch.is_overdue or end <= self._now:
             batch.extended_until = None
@@ -290,18 +289,18 @@ class Batches(records.Ledger):
     def _move_deadline(self, batch: records.BatchRecord, end: float) -> None:
         if end != batch.extended_until:
             batch.extended_until = end
-            self._set_timer(end, DEADLINE, batch.batch_id)
+            self._set_timer(end, records.Timer.DEADLINE, batch.batch_id)
 
-    def _deadline_reached(self, batch: records.BatchRecord) -> None:
+    def _on_deadline_reached(self, batch: records.BatchRecord) -> None:
         batch.is_overdue = True
         if _is_round(batch):
-            self._training_round.failed |= self._missed_deadline(batch)
+            self._training_round.failed |= self._list_overdue(batch)
         elif not batch.waits:
             for message in [message for message in batch.in_order() if message.is_open]:
                 self._expire(message, deadlines.why_missed(message, self._now))
         self._check_batch(batch)
 
-    def _round_grace_over(self, batch: records.BatchRecord) -> None:
+    def _on_round_grace_over(self, batch: records.BatchRecord) -> None:
         batch.is_grace_over = True
         self._check_batch(batch)
 
@@ -338,9 +337,7 @@ class Batches(records.Ledger):
     def _retire(self, batch: records.BatchRecord) -> None:
         """Record that the batch is closed, and forget the oldest closed batches."""
         del self._open_batches[batch.batch_id]
-        self._asks = 0
-        if batch.waits:
-            self._fresh_list_due = True
+        self._node_list.on_batch(may_shrink=batch.waits)
         self._finished.append(batch)
         most = min(_REMEMBERED_MESSAGES, _REMEMBERED_OF_EACH_NODE * len(self._nodes))
         while len(self._messages) > most and len(self._finished) > 1:
@@ -369,7 +366,7 @@ class Batches(records.Ledger):
 
     # -- Messages ---------------------------------------------------------------------------------
 
-    def _reply_arrived(self, reply: events.ReplyArrived) -> None:
+    def _on_reply_arrived(self, reply: events.ReplyArrived) -> None:
         message = self._messages.get(reply.message_id)
         if message is None:
             self._discard(reply, WhyDiscarded.UNKNOWN_MESSAGE)
@@ -381,11 +378,11 @@ class Batches(records.Ledger):
             self._answer_or_retry(message, reply)
         else:
             before = message.state
-            self._step_message(message, _fact(reply.verdict))
-            if not self._live:
+            self._step_message(message, _to_fact(reply.verdict))
+            if not self._is_live:
                 self._discard(reply, WhyDiscarded.TRAINING_OVER)
             elif before in (transitions.Message.MISSING, transitions.Message.STOOD_IN):
-                self._late(message, reply)
+                self._on_late_reply(message, reply)
             else:
                 if message.error is not None:
                     self._emit(instructions.KeepError(message.message_id, message.node, message.error))
@@ -418,7 +415,7 @@ class Batches(records.Ledger):
         message.batch.reopen(message, node.name)
         self._training_round.failed.pop(node.node, None)
         if message.expires_at is not None:
-            self._set_timer(message.expires_at, EXPIRY, message.message_id)
+            self._set_timer(message.expires_at, records.Timer.EXPIRY, message.message_id)
         self._retry(message)
 
     def _retry(self, message: records.MessageRecord) -> None:
@@ -428,15 +425,15 @@ class Batches(records.Ledger):
         delay = retries.delay_seconds(message.retries)
         message.retries += 1
         self._emit(instructions.RenewMessage(message.message_id, message.node))
-        self._set_timer(self._now + delay, RETRY, message.message_id)
-        node, (reason, text) = self._node(message.node), _about_error(error)
+        self._set_timer(self._now + delay, records.Timer.RETRY, message.message_id)
+        node, (reason, text) = self._node(message.node), _describe_error(error)
         next_step = f"retry {message.retries} of {self._rules.maximum_retries} in {sentences.seconds(delay)}"
         self._report_cluster(node, reasons.ClusterState.TRAINING, reason, text, next_step=next_step)
 
     def _answer(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         """Settle an open message with the reply of its node."""
         node = self._node(message.node)
-        fact = _fact(reply.verdict)
+        fact = _to_fact(reply.verdict)
         match reply.verdict:
             case events.Accepted() if message.batch.is_for_gates:
                 self._settle(message, fact, instructions.Reply(message.message_id, None), "")
@@ -457,9 +454,9 @@ class Batches(records.Ledger):
             case events.Errored(code, text):
                 why = sentences.REPLY_STOPPED if code == release.STOPPED_CODE else sentences.APP_FAILED
                 self._settle(message, fact, instructions.Error(code, text), why)
-                self._report_cluster(node, reasons.ClusterState.READY, *_about_error(reply.verdict))
+                self._report_cluster(node, reasons.ClusterState.READY, *_describe_error(reply.verdict))
 
-    def _late(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
+    def _on_late_reply(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         """Keep, use or discard a late reply to a message that was settled without it."""
         node = self._node(message.node)
         waiting = next((m for m in node.open.values() if _is_round(m.batch)), None)
@@ -563,7 +560,7 @@ class Batches(records.Ledger):
                 self._training_round.failed[node.node] = failure
         self._emit(instructions.SettleMessage(message.message_id, outcome))
 
-    def _end_messages_of(self, node: records.NodeRecord, fact: MessageFact, code: int, why: str) -> None:
+    def _end_open_messages(self, node: records.NodeRecord, fact: MessageFact, code: int, why: str) -> None:
         ended = list(node.open.values())
         for message in ended:
             self._settle(message, fact, instructions.Error(code, f"{node.name}: {why}"), why)
@@ -612,18 +609,18 @@ def _may_stand_in(late: records.MessageRecord, message: records.MessageRecord) -
     return is_of_start and late.message_type == message.message_type
 
 
-def _about_error(error: events.Errored) -> tuple[reasons.ClusterReason, str]:
+def _describe_error(error: events.Errored) -> tuple[reasons.ClusterReason, str]:
     """Return the reason and the message of a cluster that has answered with an error."""
     if error.code == release.STOPPED_CODE:
         return reasons.ClusterReason.REPLY_STOPPED, error.reason
     return reasons.ClusterReason.CLIENT_APP_FAILED, f"error {error.code}: {error.reason}"
 
 
-def _unavailable(node: records.NodeRecord, why: str) -> instructions.Error:
+def _make_unavailable_error(node: records.NodeRecord, why: str) -> instructions.Error:
     return instructions.Error(instructions.NODE_UNAVAILABLE, f"{node.name}: {why}")
 
 
-def _fact(verdict: events.Verdict) -> MessageFact:
+def _to_fact(verdict: events.Verdict) -> MessageFact:
     match verdict:
         case events.Accepted():
             return MessageFact.REPLY_ACCEPTED

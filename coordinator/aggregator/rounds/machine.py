@@ -19,7 +19,7 @@ starts delays only one round. A node whose agent is lost as well gets no time fo
 is probably down. A wait for quota never fails a training: deadlines that would do so begin again after it.
 A pause would delete the training's Jobs, and with them their places in the queues.
 
-Laws (property-tested):
+Invariants (property-tested):
 
 - Each message has exactly one result: a SettleMessage or an entry in CloseBatch.missing.
 - A reply to a message that is unknown, settled or another node's changes nothing but is confirmed.
@@ -66,14 +66,6 @@ found no aggregator reconnects after at most 10 s. A client that must be started
 the first start.
 """
 
-# A strategy asks twice before it samples, so only the third request can come from a waiting app.
-_ASKS_OF_A_WAITING_APP = 3
-
-_ASKING_SECONDS = 2.0
-"""Flower's strategies ask once a second while they wait. An app that asks more often before it sends is not
-waiting.
-"""
-
 _PHASES = {
     events.Kind.TRAIN: instructions.Phase.TRAIN,
     events.Kind.EVALUATE: instructions.Phase.EVALUATE,
@@ -97,9 +89,6 @@ class RoundMachine(batches.Batches):
         self._opened_at = now
         self._quorum_since: float | None = None
         self._roster_known = False
-        self._visible: tuple[int, ...] = ()
-        self._asking_since = self._unchanged_since = self._asked_at = now
-        self._unchanged_asks = 0
         self._wake_at: float | None = None
         self._last_round_report: instructions.ReportRound | None = None
 
@@ -130,7 +119,7 @@ class RoundMachine(batches.Batches):
         """Return the node ids that the app may see, ascending. They change only when NodesAsked
         is handled.
         """
-        return self._visible
+        return self._node_list.nodes
 
     def cluster(self, node: int) -> str:
         """Return the name of a node's cluster from the roster; empty for an unknown node."""
@@ -155,25 +144,25 @@ class RoundMachine(batches.Batches):
     def _dispatch(self, fact: events.Event) -> None:
         match fact:
             case events.ReplyArrived():
-                self._reply_arrived(fact)
+                self._on_reply_arrived(fact)
             case events.BatchPushed():
-                self._batch_pushed(fact)
+                self._on_batch_pushed(fact)
             case events.NodesAsked(aside=aside):
                 self._step_run(RunFact.NODES_ASKED)
-                self._nodes_asked(aside)
+                self._on_nodes_asked(aside)
             case events.NodeConnected(node):
-                self._node_connected(self._node(node))
+                self._on_node_connected(self._node(node))
             case events.LinkLost(node):
-                self._link_lost(self._node(node))
+                self._on_link_lost(self._node(node))
             case events.NodeRemoved(node, reason, message):
                 self._remove(self._node(node), NodeFact.BARRED, reason, message)
             case events.RosterChanged(roster):
-                self._roster_changed(roster)
+                self._on_roster_changed(roster)
             case events.Resumed(roster, number, late=late):
-                self._resumed(roster, number)
+                self._on_resumed(roster, number)
                 self._restore_late(late)
             case events.RulesChanged(rules):
-                self._rules_changed(rules)
+                self._on_rules_changed(rules)
             case events.RepliesCollected():
                 self._collected = fact
                 self._check_collected()
@@ -181,12 +170,12 @@ class RoundMachine(batches.Batches):
                 self._step_run(RunFact.APP_FINISHED)
                 self._abandon_all("AppFinished", f"the app of {self.training} has ended")
             case events.StopAsked(reason, message):
-                self._stop_asked(reason, message)
+                self._on_stop_asked(reason, message)
             case events.TimePassed():
                 pass
         self._check_start()
 
-    def _roster_changed(self, roster: tuple[events.RosterEntry, ...]) -> None:
+    def _on_roster_changed(self, roster: tuple[events.RosterEntry, ...]) -> None:
         self._roster_known = True
         listed = {entry.node: entry for entry in roster}
         for entry in sorted(roster, key=lambda entry: entry.node):
@@ -210,7 +199,7 @@ class RoundMachine(batches.Batches):
                 node.why = node.pending_reason
                 if before is not transitions.Node.EXPECTED:
                     node.away_until = self._now + self._client_start_seconds
-        for node in self._all_nodes():
+        for node in self._list_nodes():
             if node.node not in listed and node.wanted:
                 self._remove(node, NodeFact.REMOVED, reasons.ClusterReason.NOT_SELECTED, "no longer selected")
 
@@ -224,7 +213,7 @@ class RoundMachine(batches.Batches):
         if began and node.state is transitions.Node.AWAY:
             self._await_start(node, self._client_start_seconds)
 
-    def _node_connected(self, node: records.NodeRecord) -> None:
+    def _on_node_connected(self, node: records.NodeRecord) -> None:
         self._step_node(node, NodeFact.CONNECTED)
         if node.removed:
             self._emit(instructions.CutLink(node.node, *node.removal))
@@ -233,8 +222,7 @@ class RoundMachine(batches.Batches):
             return
         node.why = node.pending_reason = ""
         node.start_until = 0.0
-        if node.node not in self._visible:  # the hub must not conclude that the app waits for yet another one
-            self._unchanged_asks = 0
+        self._node_list.on_connected(node.node)
         self._report_cluster(node, reasons.ClusterState.TRAINING if node.open else reasons.ClusterState.READY)
         for message in node.open.values():
             self._step_message(message, MessageFact.LINK_BACK)
@@ -245,7 +233,7 @@ class RoundMachine(batches.Batches):
             self._step_message(message, MessageFact.LINK_BACK)
             self._emit(instructions.SendMessage(message.message_id, message.node))
 
-    def _link_lost(self, node: records.NodeRecord) -> None:
+    def _on_link_lost(self, node: records.NodeRecord) -> None:
         self._step_node(node, NodeFact.LINK_LOST)
         if node.state is not transitions.Node.AWAY:
             return
@@ -261,7 +249,7 @@ class RoundMachine(batches.Batches):
             f"the link to {node.name} is lost; the training waits {sentences.seconds(grace)} for it",
         )
 
-    def _resumed(self, roster: tuple[events.RosterEntry, ...], number: int) -> None:
+    def _on_resumed(self, roster: tuple[events.RosterEntry, ...], number: int) -> None:
         """Resume where an earlier process stopped: wait only for the clusters that took part."""
         self._step_run(RunFact.RESUMED)
         self._round = max(self._round, number)
@@ -273,7 +261,7 @@ class RoundMachine(batches.Batches):
             if node.state is transitions.Node.AWAY and before is not transitions.Node.AWAY:
                 node.why = "it has not come back since the aggregator was restarted"
                 self._await_start(node, self._client_start_seconds)
-        self._visible = tuple(sorted(m.node for m in roster if self._node(m.node).reachable))
+        self._node_list.nodes = tuple(sorted(m.node for m in roster if self._node(m.node).reachable))
 
     def _await_start(self, node: records.NodeRecord, seconds: float) -> None:
         """Wait for a client that may have to be started. Without its agent, wait only for a running one."""
@@ -286,7 +274,7 @@ class RoundMachine(batches.Batches):
 
     def _give_grace(self, node: records.NodeRecord, length: float) -> None:
         node.away_seconds, node.away_until = length, self._now + length
-        self._set_timer(node.away_until, batches.GRACE, node.node)
+        self._set_timer(node.away_until, records.Timer.GRACE, node.node)
 
     @property
     def _client_start_seconds(self) -> float:
@@ -295,15 +283,15 @@ class RoundMachine(batches.Batches):
         """
         return max(self._reconnect_grace, self._start_deadline or 0.0)
 
-    def _deadline_reached(self, batch: records.BatchRecord) -> None:
+    def _on_deadline_reached(self, batch: records.BatchRecord) -> None:
         """Also give up nodes whose grace period was extended only by reports of their edges."""
         waited = {message.node for message in batch.messages if message.is_open}
-        super()._deadline_reached(batch)
+        super()._on_deadline_reached(batch)
         for node in map(self._node, sorted(waited)):
-            if self._live and node.state is transitions.Node.AWAY and node.away_until <= self._now:
-                self._grace_over(node)
+            if self._is_live and node.state is transitions.Node.AWAY and node.away_until <= self._now:
+                self._on_grace_over(node)
 
-    def _grace_over(self, node: records.NodeRecord) -> None:
+    def _on_grace_over(self, node: records.NodeRecord) -> None:
         self._step_node(node, NodeFact.GRACE_OVER)
         grace = sentences.measured_seconds(node.away_seconds)
         node.why = f"its link was lost and did not come back within {grace}"
@@ -312,7 +300,7 @@ class RoundMachine(batches.Batches):
         self._report_cluster(
             node, reasons.ClusterState.LOST, reasons.ClusterReason.LINK_LOST, f"{node.name}: {node.why}"
         )
-        self._end_messages_of(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
+        self._end_open_messages(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
 
     def _remove(self, node: records.NodeRecord, fact: NodeFact, reason: str, message: str) -> None:
         was_removed = node.removed
@@ -327,10 +315,10 @@ class RoundMachine(batches.Batches):
             state = reasons.ClusterState.LEFT if gone_by_will else reasons.ClusterState.FAILED
             self._report_cluster(node, state, reason, message)
         self._drop_late_replies(node)
-        self._end_messages_of(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
+        self._end_open_messages(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
 
-    def _stop_asked(self, reason: str, message: str) -> None:
-        was_live = self._live
+    def _on_stop_asked(self, reason: str, message: str) -> None:
+        was_live = self._is_live
         self._step_run(RunFact.STOP_ASKED)
         if was_live:
             self._abandon_all(reason, message)
@@ -346,9 +334,9 @@ class RoundMachine(batches.Batches):
     def _expected_count(self) -> int:
         return self._connected_count + len(self._absent_ids)
 
-    def _absences(self) -> list[tuple[str, str]]:
+    def _list_absences(self) -> list[tuple[str, str]]:
         """Return name and reason of each absent node, then of each removed one."""
-        removed = [node for node in self._all_nodes() if node.removed]
+        removed = [node for node in self._list_nodes() if node.removed]
         absent = map(self._node, self._absent_ids)
         return [(node.name, node.why or "never connected") for node in (*absent, *removed)]
 
@@ -376,12 +364,12 @@ class RoundMachine(batches.Batches):
             self._connected_count,
             self._expected_count,
             self._rules.quorum,
-            self._absences(),
+            self._list_absences(),
             waited,
         )
         self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
 
-    def _start_check_time(self) -> float | None:
+    def _compute_start_check(self) -> float | None:
         if self._run is not transitions.Run.GATHERING:
             return None
         if self._quorum_since is not None:
@@ -396,52 +384,40 @@ class RoundMachine(batches.Batches):
 
     # -- Which nodes the app sees -----------------------------------------------------------------
 
-    def _nodes_asked(self, aside: bool) -> None:
+    def _on_nodes_asked(self, aside: bool) -> None:
         # If another thread's batch is open at the app's first request, the app still needs an answer.
-        if not self._live or (self._visible and any(batch.waits for batch in self._open_batches.values())):
+        if not self._is_live or (
+            self._node_list.nodes and any(batch.waits for batch in self._open_batches.values())
+        ):
             return
-        reachable = {node.node for node in self._nodes.values() if node.reachable}
-        if not self._fresh_list_due:
-            reachable.update(self._visible)
-        self._fresh_list_due = False
-        before, self._visible = self._visible, tuple(sorted(reachable))
+        listing = self._node_list
+        has_changed = listing.update({node.node for node in self._nodes.values() if node.reachable})
         if self._open_batches or self._blocked or aside:
             return
-        if not self._asks:
-            self._asking_since = self._now
-        if not self._asks or self._visible != before:
-            self._unchanged_asks, self._unchanged_since = 0, self._now
-        self._asks += 1
-        self._asking_since = self._after_quota_waits(self._asking_since, self._absent_ids)
-        self._unchanged_asks, self._asked_at = self._unchanged_asks + 1, self._now
-        waited, deadline = self._now - self._asking_since, self._rules.deadline_seconds
+        listing.count_request(self._now, has_changed=has_changed)
+        listing.asking_since = self._skip_quota_waits(listing.asking_since, self._absent_ids)
+        waited, deadline = self._now - listing.asking_since, self._rules.deadline_seconds
         nobody_to_come = self._expected_count < self._rules.quorum
         over = nobody_to_come if deadline is None else waited >= deadline
-        if self._asks >= _ASKS_OF_A_WAITING_APP and over:
+        if listing.is_asked_repeatedly and over:
             message = sentences.still_asking(
                 self.training,
                 waited,
-                [node.name for node in self._all_nodes() if node.state is transitions.Node.CONNECTED],
-                self._absences(),
+                [node.name for node in self._list_nodes() if node.state is transitions.Node.CONNECTED],
+                self._list_absences(),
             )
             self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
 
-    @property
-    def _app_waits(self) -> bool:
-        """Whether the app repeatedly asks for nodes, gets the same ones, and sends them nothing."""
-        often = self._asks > 0 and self._unchanged_asks >= _ASKS_OF_A_WAITING_APP
-        return often and self._asked_at - self._unchanged_since >= _ASKING_SECONDS
-
     # -- Time -------------------------------------------------------------------------------------
 
-    def _next_timer(self) -> tuple[float, int, int | str] | None:
+    def _find_next_timer(self) -> tuple[float, records.Timer, int | str] | None:
         """Return the earliest timer that is still valid, and delete invalid ones before it."""
         while self._timers:
             time, kind, key = self._timers[0]
-            if kind in (batches.EXPIRY, batches.RETRY):
+            if kind in (records.Timer.EXPIRY, records.Timer.RETRY):
                 message = self._messages.get(str(key))
                 is_valid = message is not None and message.is_open
-            elif kind == batches.GRACE:
+            elif kind is records.Timer.GRACE:
                 node = self._node(int(key))
                 is_valid = node.state is transitions.Node.AWAY and node.away_until == time
             else:
@@ -454,30 +430,30 @@ class RoundMachine(batches.Batches):
     def _advance(self, now: float) -> None:
         """Process all timers that are due, in their order, before the next event."""
         self._now = max(self._now, now)
-        while (timer := self._next_timer()) is not None and timer[0] <= self._now:
+        while (timer := self._find_next_timer()) is not None and timer[0] <= self._now:
             _, kind, key = heapq.heappop(self._timers)
-            if kind == batches.EXPIRY:
+            if kind is records.Timer.EXPIRY:
                 message = self._messages[str(key)]
                 if message.batch.waits and self._node(message.node).queued_until >= message.batch.opened_at:
                     continue  # the batch's deadline ends it
                 self._expire(message, "no reply before the message's time to live was over")
                 self._check_batch(message.batch)
-            elif kind == batches.RETRY:
+            elif kind is records.Timer.RETRY:
                 self._send_again(self._messages[str(key)])
-            elif kind == batches.GRACE:
+            elif kind is records.Timer.GRACE:
                 if not self._node(int(key)).pending_reason:
-                    self._grace_over(self._node(int(key)))
-            elif kind == batches.THREADS:
+                    self._on_grace_over(self._node(int(key)))
+            elif kind is records.Timer.THREADS:
                 self._close_if_done(self._open_batches[str(key)])
-            elif kind == batches.ROUND_GRACE:
-                self._round_grace_over(self._open_batches[str(key)])
+            elif kind is records.Timer.ROUND_GRACE:
+                self._on_round_grace_over(self._open_batches[str(key)])
             elif not self._extend_deadline(self._open_batches[str(key)]):
-                self._deadline_reached(self._open_batches[str(key)])
-        gate = self._start_check_time()
-        if gate is not None and gate <= self._now:
-            self._opened_at = self._after_quota_waits(self._opened_at, self._absent_ids)
-            gate = self._start_check_time()
-        if gate is not None and gate <= self._now:
+                self._on_deadline_reached(self._open_batches[str(key)])
+        start_check = self._compute_start_check()
+        if start_check is not None and start_check <= self._now:
+            self._opened_at = self._skip_quota_waits(self._opened_at, self._absent_ids)
+            start_check = self._compute_start_check()
+        if start_check is not None and start_check <= self._now:
             self._check_start()
             deadline = self._start_deadline
             if self._run is transitions.Run.GATHERING and self._quorum_since is None and deadline is not None:
@@ -486,14 +462,14 @@ class RoundMachine(batches.Batches):
     # -- Reports ----------------------------------------------------------------------------------
 
     def _report_round(self) -> None:
-        report = self._round_report()
+        report = self._build_round_report()
         if report is not None and (violation := next(iter(self._blocked.values()), None)):
             report = dataclasses.replace(report, reason=violation.reason, message=violation.message)
         if report is not None and report != self._last_round_report:
             self._last_round_report = report
             self._emit(report)
 
-    def _round_report(self) -> instructions.ReportRound | None:
+    def _build_round_report(self) -> instructions.ReportRound | None:
         if self._run is transitions.Run.GATHERING:
             message = sentences.gathering(
                 self.training,
@@ -514,12 +490,14 @@ class RoundMachine(batches.Batches):
             return None
         newest = next(reversed(self._open_batches.values()), None)
         if newest is None:
-            if self._app_waits:
+            if self._node_list.is_app_waiting:
                 return instructions.ReportRound(
                     self._round,
                     instructions.Phase.WAITING_FOR_CLIENTS,
                     sentences.waits_for_more(
-                        self._round, [self.cluster(node) for node in self._visible], self._absences()
+                        self._round,
+                        [self.cluster(node) for node in self._node_list.nodes],
+                        self._list_absences(),
                     ),
                     reason=reasons.TrainingReason.APP_WAITS_FOR_CLUSTERS,
                 )
@@ -561,8 +539,10 @@ class RoundMachine(batches.Batches):
         )
 
     def _schedule_timer(self) -> None:
-        timer = self._next_timer() if self._live else None
-        times = [time for time in (timer[0] if timer else None, self._start_check_time()) if time is not None]
+        timer = self._find_next_timer() if self._is_live else None
+        times = [
+            time for time in (timer[0] if timer else None, self._compute_start_check()) if time is not None
+        ]
         wake_at = min(times, default=None)
         if wake_at is not None and wake_at != self._wake_at:
             self._emit(instructions.WakeAt(wake_at))

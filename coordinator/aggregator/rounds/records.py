@@ -8,6 +8,7 @@ from __future__ import annotations
 import bisect
 import collections
 import dataclasses
+import enum
 import heapq
 import math
 from collections.abc import Iterable
@@ -15,6 +16,17 @@ from collections.abc import Iterable
 from coordinator.aggregator.rounds import events, instructions, round_rules, transitions
 from coordinator.aggregator.rounds.transitions import MessageFact, NodeFact, RunFact
 from federation.api import reasons
+
+
+class Timer(enum.IntEnum):
+    """At equal times, timers fire in this order: single messages end before their batch closes."""
+
+    EXPIRY = enum.auto()
+    GRACE = enum.auto()
+    DEADLINE = enum.auto()
+    ROUND_GRACE = enum.auto()
+    RETRY = enum.auto()
+    THREADS = enum.auto()
 
 
 @dataclasses.dataclass(slots=True)
@@ -152,8 +164,8 @@ class BatchRecord:
         """Take back the error of a message. name: of its cluster."""
         self.unsettled += 1
         self._left[message.node] += 1
-        siblings = (other for other in self.messages if other.node == message.node)
-        if all(other.is_open or other.state is transitions.Message.ACCEPTED for other in siblings):
+        siblings = (sibling for sibling in self.messages if sibling.node == message.node)
+        if all(sibling.is_open or sibling.state is transitions.Message.ACCEPTED for sibling in siblings):
             del self.failed[message.node]
             self.pending = dict(sorted({**self.pending, message.node: name}.items()))
 
@@ -229,7 +241,7 @@ class Ledger:
         self._messages: dict[str, MessageRecord] = {}
         self._open_batches: dict[str, BatchRecord] = {}
         self._round = resumes_in or 0
-        self._timers: list[tuple[float, int, int | str]] = []
+        self._timers: list[tuple[float, Timer, int | str]] = []
         self._last_cluster_reports: dict[int, instructions.ReportCluster] = {}
         self._instructions: list[instructions.Instruction] = []
 
@@ -252,13 +264,13 @@ class Ledger:
             self._last_cluster_reports[node.node] = report
             self._emit(report)
 
-    def _set_timer(self, time: float, kind: int, key: int | str) -> None:
+    def _set_timer(self, time: float, kind: Timer, key: int | str) -> None:
         heapq.heappush(self._timers, (time, kind, key))
 
     # -- Nodes and transitions --------------------------------------------------------
 
     @property
-    def _live(self) -> bool:
+    def _is_live(self) -> bool:
         return self._run in (
             transitions.Run.GATHERING, transitions.Run.RESUMING, transitions.Run.RUNNING,
         )  # fmt: skip
@@ -270,10 +282,10 @@ class Ledger:
             self._node_counts[record.state] += 1
         return record
 
-    def _all_nodes(self) -> Iterable[NodeRecord]:
+    def _list_nodes(self) -> Iterable[NodeRecord]:
         return [self._nodes[node] for node in sorted(self._nodes)]
 
-    def _after_quota_waits(self, since: float, nodes: Iterable[int]) -> float:
+    def _skip_quota_waits(self, since: float, nodes: Iterable[int]) -> float:
         """Return when a time limit begins: at `since`, or when one of the nodes last waited for quota."""
         return max([since, *(min(self._node(node).queued_until, self._now) for node in nodes)])
 

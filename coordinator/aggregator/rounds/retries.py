@@ -46,9 +46,9 @@ def is_due(
     """Whether the round cannot do without all clusters that have failed in this message's attempt."""
     batch = message.batch
     failed = {message.node, *(batch.failed if batch.checked else training_round.failed)}
-    for other in training_round.errored.values():
-        if other.retries > message.retries and (other.batch is batch or not batch.checked):
-            failed.add(other.node)
+    for sibling in training_round.errored.values():
+        if sibling.retries > message.retries and (sibling.batch is batch or not batch.checked):
+            failed.add(sibling.node)
     return not _meets_rules(
         batch, training_round, rules, _count_recipients(batch, training_round) - len(failed)
     )

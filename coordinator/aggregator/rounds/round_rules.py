@@ -31,7 +31,7 @@ class RoundRules:
     deadline_from: when a batch's deadline begins; None: when it is sent.
     maximum_retries: from spec.client.maximumRestarts, see `retries`.
 
-    The hub's operator sets the others, and they do not change:
+    The hub administrator sets the others, and they do not change:
     link_grace_seconds: how long a cluster may be disconnected before it counts as lost.
     start_grace_seconds: how long the start waits for further clusters once the quorum is connected.
     start_deadline_seconds: how long the start waits for a quorum, because importing an app may take minutes;

@@ -13,9 +13,9 @@ import threading
 import time
 import traceback
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from typing import NoReturn, TypeVar
+from typing import TypeVar
 
-from flwr.app import Array, Message
+from flwr.app import Message
 
 from coordinator.aggregator import client_ledger
 from coordinator.aggregator.driver import app_handle, payloads
@@ -30,9 +30,8 @@ from coordinator.aggregator.journal import (
     schema,
 )
 from coordinator.aggregator.rounds import events
+from coordinator.aggregator.serverapp import call_pattern, recorded_contents
 from federation.api import reasons
-from federation.flower import arrays as flower_arrays
-from federation.flower import messages as flower_messages
 from federation.models import last_copy
 from federation.system import failpoints
 from federation.telemetry import logs
@@ -81,40 +80,32 @@ class History:
         self._journal = journal
         self._restarts_round = restarts_round
         self._on_divergence = on_divergence
-        self._on_damage = on_damage
-        self.diverged = journal.facts.get(schema.DIVERGED, "")
-        """The first call that an earlier process did not repeat, as sentences; empty if there was none."""
         journal_entries = journal.recovered
         self._replay = replay.Replay(entry for entry, _ in journal_entries)
-        self._replies = {
-            entry.message_id: number
-            for entry, number in journal_entries
-            if isinstance(entry, entries.Received)
-        }
-        self._late = _late_in(journal_entries)
+        self.contents = recorded_contents.RecordedContents(journal, on_damage)
+        self._late = _find_late(journal_entries)
         self._late_pushes: dict[str, payloads.Push] = {}
         self.resumes = not self._replay.empty
         """Whether there was an earlier process."""
         self.recorded_ids = self._replay.messages
         """How many messages and batches of earlier processes have an id."""
         self._ids = message_ids.MessageIds(journal, self.recorded_ids)
-        self._threads, self._unwaited = self._replay.threads, self._replay.unwaited
-        self._under_way: dict[str, entries.SentMessage] = {}
-        """Messages of batches without a waiting caller, until the app fetches their replies."""
-        self._earlier: frozenset[str] = frozenset()
-        """The messages that were under way when the last start of a strategy began."""
-        self._starts = 0
-        self._snapshots = {
-            entry.start: number for entry, number in journal_entries if isinstance(entry, entries.Snapshot)
-        }
+        self._pattern = call_pattern.CallPattern(
+            has_threads=self._replay.threads, has_pushed=self._replay.unwaited
+        )
         self._lock = threading.RLock()
         self._main = threading.get_ident()
         self._live = not self.resumes
         self._admitted = not self.resumes
-        self._open: list[Callable[[], object]] = []
+        self._deferred_pushes: list[Callable[[], object]] = []
         self._last_nodes: tuple[entries.Node, ...] | None = None
         self.in_phases = False
         """Whether the app has Flower's older API; see `replay`."""
+
+    @property
+    def diverged(self) -> str:
+        """The first call that an earlier process did not repeat, as sentences; empty if there was none."""
+        return self._journal.facts.get(schema.DIVERGED, "")
 
     @property
     def round(self) -> int:
@@ -142,12 +133,12 @@ class History:
 
     # -- the app's calls -------------------------------------------------------------------------
 
-    def nodes(self) -> list[entries.Node]:
+    def list_nodes(self) -> list[entries.Node]:
         """Return the nodes to which the app may send, ordered by id."""
-        main = self._on_main()
-        self._threads = self._threads or not main
+        main = self._is_on_main_thread()
+        self._pattern.note_call(is_main=main)
         with self._lock:
-            node_entries = self._recorded(lambda: self._replay.nodes(main=main, in_phases=self.in_phases))
+            node_entries = self._ask_replay(lambda: self._replay.nodes(main=main, in_phases=self.in_phases))
             if node_entries is None:
                 self._go_live()
         if node_entries is None:
@@ -159,14 +150,14 @@ class History:
             self._admit()
         return list(node_entries)
 
-    def batch(
+    def assign_ids(
         self, kind: events.Kind, number: int | None, calls: Sequence[replay.Call], *, waits: bool
     ) -> replay.Batch:
         """Assign ids to a batch, the same as before if it was already sent. Nothing is sent yet."""
-        main = self._on_main()
-        self._threads, self._unwaited = self._threads or not main, self._unwaited or not waits
+        main = self._is_on_main_thread()
+        self._pattern.note_call(is_main=main, waits=waits)
         with self._lock:
-            before = self._recorded(lambda: self._replay.push(calls, main=main, in_phases=self.in_phases))
+            before = self._ask_replay(lambda: self._replay.push(calls, main=main, in_phases=self.in_phases))
             if before is not None:
                 return before
             batch_id, new_ids = self._ids.of_batch(call.node for call in calls)
@@ -179,11 +170,11 @@ class History:
         )
         return replay.Batch(pushed, new=True)
 
-    def uninterrupted(self) -> contextlib.AbstractContextManager[object]:
-        """Keep other threads from discarding entries between `batch` and `reply`."""
+    def hold_lock(self) -> contextlib.AbstractContextManager[object]:
+        """Keep other threads from discarding entries between `assign_ids` and `load_reply`."""
         return self._lock
 
-    def replayed(self, pushes: Mapping[str, payloads.Push]) -> None:
+    def note_replayed(self, pushes: Mapping[str, payloads.Push]) -> None:
         """A batch was answered from the journal. Remember its messages if clients may still answer them."""
         with self._lock:
             self._late_pushes.update((key, push) for key, push in pushes.items() if key in self._late)
@@ -192,13 +183,12 @@ class History:
         """Send an unfinished batch, now or when the app has reached its earlier position."""
         ids = {message.message_id for message in batch.pushed.messages}
         with self._lock:
-            if not batch.pushed.waits:
-                self._under_way.update((message.message_id, message) for message in batch.pushed.messages)
+            self._pattern.note_sent(batch.pushed)
             if not batch.new and not batch.pushed.waits:
                 if not self._live:
-                    self._open.append(lambda: self._push_unfetched(batch.pushed, push))
+                    self._deferred_pushes.append(lambda: self._push_unfetched(batch.pushed, push))
                     return
-                ids = self._unfetched_ids(batch.pushed)
+                ids = self._list_unfetched_ids(batch.pushed)
                 if not ids:
                     return
             self._go_live()
@@ -213,28 +203,28 @@ class History:
             self._driver.raise_if_over()
             raise
         failpoints.reach("aggregator.batch-written")
-        push(ids, self._arrived(batch.pushed))
+        push(ids, self._find_replies(batch.pushed))
         failpoints.reach("aggregator.batch-sent")
         self._admit()
 
-    def _unfetched_ids(self, pushed: entries.Pushed) -> set[str]:
+    def _list_unfetched_ids(self, pushed: entries.Pushed) -> set[str]:
         """Return the messages whose results the app has not fetched and will not get from the journal."""
         unfetched = {message.message_id for message in self._replay.unfetched(pushed)}
-        return unfetched & self._under_way.keys()
+        return unfetched & self._pattern.unfetched.keys()
 
     def _push_unfetched(self, pushed: entries.Pushed, push: Push) -> None:
-        if ids := self._unfetched_ids(pushed):
-            push(ids, self._arrived(pushed))
+        if ids := self._list_unfetched_ids(pushed):
+            push(ids, self._find_replies(pushed))
 
     def pull(self, awaited_ids: Iterable[str]) -> tuple[list[entries.Outcome], list[Message]]:
         """Return new replies since the last call: results for replies that were fetched before a restart, and
         messages for others.
         """
-        requested_ids, main = list(awaited_ids), self._on_main()
+        requested_ids, main = list(awaited_ids), self._is_on_main_thread()
         with self._lock:
-            recorded = self._recorded(lambda: self._replay.pull(requested_ids, main=main))
+            recorded = self._ask_replay(lambda: self._replay.pull(requested_ids, main=main))
             if recorded is not None:
-                self._fetched(recorded)
+                self._pattern.note_fetched(recorded)
                 return list(recorded), []
             self._go_live()
         self._admit()
@@ -243,37 +233,33 @@ class History:
             fetched.sort(key=lambda reply: reply.message.metadata.src_node_id)
             outcomes = tuple(reply.outcome for reply in fetched)
             self._journal.append(entries.Pulled(outcomes=outcomes, main=main))
-            self._fetched(outcomes)
+            self._pattern.note_fetched(outcomes)
         return [], [reply.message for reply in fetched]
-
-    def _fetched(self, outcomes: Iterable[entries.Outcome]) -> None:
-        for outcome in outcomes:
-            self._under_way.pop(outcome.message_id, None)
 
     def finish(self) -> None:
         """The app has returned, maybe without any call that is not in the journal."""
         with self._lock:
             if self.in_phases:
-                self._recorded(self._replay.finish)
+                self._ask_replay(self._replay.finish)
             self._go_live()
         self._admit()
 
-    def reply(self, outcome: entries.Outcome, sent: pb.MessageHeader) -> Message | None:
+    def load_reply(self, outcome: entries.Outcome, sent: pb.MessageHeader) -> Message | None:
         """Return the reply for a result, as the answer to the message that was sent; None for an error."""
         if not outcome.reply:
             return None
         entry = self._replay.received(outcome.reply)
         if entry is None:
-            self.report_damage(f"the reply to {outcome.reply} is missing")
-        return self._build_reply(entry, sent, outcome.message_id)
+            self.contents.report_damage(f"the reply to {outcome.reply} is missing")
+        return self.contents.build_message(entry, sent, outcome.message_id)
 
-    def clusters(self) -> dict[int, str]:
+    def get_clusters(self) -> dict[int, str]:
         """Return the cluster of each node that an earlier process knew."""
         return self._replay.clusters
 
-    def verdicts(self, batch: replay.Batch) -> dict[str, events.Verdict]:
+    def list_verdicts(self, batch: replay.Batch) -> dict[str, events.Verdict]:
         """Return the verdict on each cluster's reply to a batch, by cluster."""
-        names, replies = self.clusters(), self._arrived(batch.pushed).values()
+        names, replies = self.get_clusters(), self._find_replies(batch.pushed).values()
         return {
             names[reply.node]: entries.event_of(reply.verdict) for reply in replies if reply.node in names
         }
@@ -291,12 +277,10 @@ class History:
 
         Returns None if no snapshots of this start are possible.
         """
-        if not self._on_main():
+        if not self._is_on_main_thread():
             return None
         with self._lock:
-            self._starts += 1
-            number = self._starts
-            self._earlier = frozenset(self._under_way)
+            number = self._pattern.count_start()
             before = self._replay.position
 
             def restore_snapshot() -> tuple[entries.Snapshot, _Answer] | None:
@@ -304,31 +288,24 @@ class History:
                 if snapshot is None:
                     return None
                 try:
-                    return snapshot, restore(snapshot, self._journal.attachment(self._snapshots[number]))
+                    return snapshot, restore(snapshot, self.contents.read_snapshot(number))
                 except ValueError as error:
                     raise self._replay.differs(number, str(error)) from error
 
-            restored = self._recorded(restore_snapshot)
-            after = self._journal.position() if self._live else self._journal.number_of(before)
+            restored = self._ask_replay(restore_snapshot)
+            after = self._journal.read_position() if self._live else self._journal.get_number(before)
         if restored is None:
             return StrategyStart(number, rounds, after), None, None
         return StrategyStart(number, rounds, restored[0].after), *restored
 
     def can_snapshot(self, under_way: Collection[str] | None = None) -> bool:
-        """Whether the current call is new and a snapshot can replace all calls before it. This requires that
-        the app uses only its first thread, and has either waited for all replies or sends the other messages
-        again.
+        """Whether the current call is new, and a snapshot can replace all calls before it.
 
-        under_way: the messages that it sends again; None for Flower's own loop.
+        under_way: the messages that the app sends again after a resume; None for Flower's own loop.
         """
-        if not self._live or not self._on_main() or self._threads:
-            return False
-        if under_way is None:
-            return not self._unwaited
-        # An app may have sent messages outside its strategy, and fetch their replies later.
-        return self._under_way.keys() - self._earlier <= set(under_way) <= self._under_way.keys()
+        return self._live and self._is_on_main_thread() and self._pattern.allows_snapshot(under_way)
 
-    def entry_of(
+    def draft_snapshot(
         self, place: StrategyStart, server_round: int, under_way: Collection[str] | None = None
     ) -> tuple[entries.Snapshot, dict[str, tuple[str, str]]]:
         """Return a snapshot entry for the rounds up to this one, without its state, and the messages with
@@ -343,7 +320,7 @@ class History:
             round=server_round,
             rounds=place.rounds,
             after=place.after,
-            until=self._journal.position(),
+            until=self._journal.read_position(),
             calls=0,
             messages=self._ids.last_number,
             nodes=self._last_nodes or self._replay.known_nodes,
@@ -351,28 +328,16 @@ class History:
             arrays=(),
             under_way=None
             if under_way is None
-            else tuple(self._under_way[message_id] for message_id in under_way),
+            else tuple(self._pattern.unfetched[message_id] for message_id in under_way),
         )
         return snapshot, self._driver.list_late_messages()
 
-    def array_at(
-        self, attachment: bytes, place: entries.StoredArray, dtype: str, shape: tuple[int, ...], stype: str
-    ) -> Array:
-        """Return an array of a reply or a snapshot. The bytes of a large one stay in their segment."""
-        if not place.segment:
-            return Array(dtype, shape, stype, attachment[place.offset : place.offset + place.length])
-        try:
-            region = self._journal.segments.find(place.segment, place.offset, place.length)
-        except (OSError, EOFError) as error:
-            self.report_damage(str(error))
-        return flower_arrays.SpooledArray(dtype, shape, stype, region, bytes.fromhex(place.digest))
-
     # -- internals --------------------------------------------------------------------------------
 
-    def _on_main(self) -> bool:
+    def _is_on_main_thread(self) -> bool:
         return threading.get_ident() == self._main
 
-    def _recorded(self, ask: Callable[[], _Answer | None]) -> _Answer | None:
+    def _ask_replay(self, ask: Callable[[], _Answer | None]) -> _Answer | None:
         try:
             return ask()
         except replay.DivergedError as error:
@@ -390,11 +355,11 @@ class History:
             if last_copy.is_last_copy(current_round=self.round, surviving_round=surviving_round):
                 self._journal.back_up(self.round)
                 message += f" {BACKED_UP}"
-            self._on_divergence(self._journal.fact(schema.DIVERGED, lambda: message))
-            # do this first: removed entries have used numbers, and the next process may not know it
+            self._on_divergence(self._journal.ensure_fact(schema.DIVERGED, lambda: message))
+            # Retire the ids before their entries are cut. After a crash between, none is then used twice.
             self._ids.discard_after(kept.messages)
             self._journal.cut(error.position)
-            self._late = _late_in(self._journal.recovered)
+            self._late = _find_late(self._journal.recovered)
             known_nodes, number = self._replay.known_nodes, self._replay.round
             # Only replies are left, to messages for which the app is still waiting.
             self._replay = replay.Replay(
@@ -410,11 +375,11 @@ class History:
         log.info("resumed", calls=self._replay.calls, round=self._replay.round)
         members = [events.RosterEntry(node.node, node.cluster) for node in self._replay.known_nodes]
         self._journal.append(entries.Resumed(at_unix=time.time()))
-        self._driver.resume(members, self._replay.round, self._will_resend, self._late_messages())
+        self._driver.resume(members, self._replay.round, self._will_resend, self._list_late_messages())
         self._late_pushes.clear()
-        for push in self._open:
+        for push in self._deferred_pushes:
             push()
-        self._open.clear()
+        self._deferred_pushes.clear()
         failpoints.reach("aggregator.resumed")
 
     def _will_resend(self, node: int) -> bool:
@@ -426,14 +391,14 @@ class History:
         finally:
             self._lock.release()
 
-    def _late_messages(self) -> list[payloads.LateMessage]:
-        self._late_pushes.update((reply.message_id, _as_sent(reply)) for reply in self._replay.late)
+    def _list_late_messages(self) -> list[payloads.LateMessage]:
+        self._late_pushes.update((reply.message_id, _rebuild_push(reply)) for reply in self._replay.late)
         late_pushes = ((self._late_pushes.get(key), late) for key, late in self._late.items())
         return [
             payloads.LateMessage(
                 push,
                 late.round,
-                None if late.reply is None else self.received(late.reply, push.outgoing.header)[1],
+                None if late.reply is None else self.contents.load_reply(late.reply, push.outgoing.header)[1],
             )
             for push, late in late_pushes
             if push is not None
@@ -450,37 +415,9 @@ class History:
             self._last_nodes = nodes
             self._journal.append(entries.NodesGiven(nodes=nodes, main=main))
 
-    def _arrived(self, pushed: entries.Pushed) -> dict[str, entries.Received]:
+    def _find_replies(self, pushed: entries.Pushed) -> dict[str, entries.Received]:
         replies = (self._replay.received(message.message_id) for message in pushed.messages)
         return {reply.message_id: reply for reply in replies if reply is not None}
-
-    def received(self, entry: entries.Received, sent: pb.MessageHeader) -> tuple[int, payloads.ReceivedReply]:
-        """Return a reply that was received before a restart, for the driver, with its node."""
-        verdict = entries.event_of(entry.verdict)
-        return entry.node, payloads.ReceivedReply(
-            entry.message_id, verdict, lambda answered: self._build_reply(entry, sent, answered)
-        )
-
-    def _build_reply(self, entry: entries.Received, sent: pb.MessageHeader, answered: str) -> Message:
-        attachment = self._journal.attachment(self._replies[entry.message_id])
-        header = pb.MessageHeader.FromString(attachment[: entry.header_bytes])
-        header.message_type, header.group_id = sent.message_type, sent.group_id
-        stored = {bytes.fromhex(array.digest): array for array in entry.arrays}
-        message = flower_messages.to_flower(header, lambda entry: self._array(entry, stored, attachment))
-        flower_messages.set_answered(message, answered)
-        return message
-
-    def _array(
-        self, entry: pb.ArrayEntry, stored: Mapping[bytes, entries.StoredArray], attachment: bytes
-    ) -> Array:
-        place = stored.get(entry.digest)
-        if place is None:
-            self.report_damage(f"array {entry.name} is missing")
-        return self.array_at(attachment, place, entry.dtype, tuple(entry.shape), entry.serialization)
-
-    def report_damage(self, why: str) -> NoReturn:
-        self._on_damage(why)
-        raise errors.JournalDamagedError(why)
 
 
 _Answer = TypeVar("_Answer")
@@ -499,11 +436,11 @@ Push = Callable[[Collection[str], Mapping[str, entries.Received]], object]
 """Sends the messages with these ids, with the replies that arrived before a restart."""
 
 
-def _late_in(journal_entries: Iterable[tuple[entries.Any, int]]) -> dict[str, late_replies.Late]:
+def _find_late(journal_entries: Iterable[tuple[entries.Any, int]]) -> dict[str, late_replies.Late]:
     return {late.message_id: late for late in late_replies.waiting(entry for entry, _ in journal_entries)}
 
 
-def _as_sent(reply: entries.KeptReply) -> payloads.Push:
+def _rebuild_push(reply: entries.KeptReply) -> payloads.Push:
     """Return the part of a message that is needed to give its late reply to the app."""
 
     def error(code: int, reason: str) -> Message:

@@ -133,14 +133,14 @@ class HanseGrid(Grid):
 
     def get_node_ids(self) -> list[int]:
         """Return the ids of the current nodes, ascending. They do not change while a batch is open."""
-        return [node.node for node in self._nodes()]
+        return [node.node for node in self._list_nodes()]
 
     def get_nodes(self) -> list[NodeInfo]:
         """Return the same nodes with the names of their clusters."""
-        return [NodeInfo(node_id=node.node, name=node.cluster) for node in self._nodes()]
+        return [NodeInfo(node_id=node.node, name=node.cluster) for node in self._list_nodes()]
 
-    def _nodes(self) -> list[entries.Node]:
-        nodes = list(self._history.nodes())
+    def _list_nodes(self) -> list[entries.Node]:
+        nodes = list(self._history.list_nodes())
         self._clusters.update({node.node: node.cluster for node in nodes})
         return nodes
 
@@ -152,10 +152,10 @@ class HanseGrid(Grid):
 
     def push_messages(self, messages: Iterable[Message]) -> list[str]:
         """Send messages. `pull_messages` fetches their replies."""
-        phase = self._phase(messages)
+        phase = self._build_phase(messages)
         if phase is None:
             return []
-        batch = self._begin(phase, waits=False)
+        batch = self._assign_ids(phase, waits=False)
         self._push(phase, batch, timeout=None)
         return list(phase.messages)
 
@@ -164,7 +164,7 @@ class HanseGrid(Grid):
         before, fetched = self._history.pull(message_ids)
         for message in fetched:
             self._sent.pop(message.metadata.reply_to_message_id, None)
-        replayed = [self._recorded(outcome, self._sent.pop(outcome.message_id)) for outcome in before]
+        replayed = [self._load_result(outcome, self._sent.pop(outcome.message_id)) for outcome in before]
         self._report_evaluations(replayed or fetched)
         for reply in replayed or fetched:
             self._progress.participation.note(
@@ -183,7 +183,7 @@ class HanseGrid(Grid):
         RoundsOver if it needs no more rounds.
         """
         entered = self._clock()
-        phase = self._phase(messages)
+        phase = self._build_phase(messages)
         if phase is None:
             return []
         received = self._exchange(phase, timeout)
@@ -196,18 +196,18 @@ class HanseGrid(Grid):
         return received
 
     def _exchange(self, phase: Phase, timeout: float | None) -> list[Message]:
-        with self._history.uninterrupted():
-            batch = self._begin(phase, waits=True)
+        with self._history.hold_lock():
+            batch = self._assign_ids(phase, waits=True)
             received = [
-                self._recorded(outcome, phase.messages[outcome.message_id])
+                self._load_result(outcome, phase.messages[outcome.message_id])
                 for outcome in batch.outcomes or ()
             ]
         if batch.outcomes is not None:  # answered before a restart
-            self._history.replayed(phase.messages)
+            self._history.note_replayed(phase.messages)
             self._spool(phase.carried.values())
-            self._progress.replayed(phase.number, phase.kind, self._history.verdicts(batch))
+            self._progress.record_replay(phase.number, phase.kind, self._history.list_verdicts(batch))
             if not phase.is_for_gates:
-                clusters = self._history.clusters()
+                clusters = self._history.get_clusters()
                 self._progress.recorder.replayed(phase.number, phase.kind.value, received, clusters)
         else:
             closed = self._push(phase, batch, timeout=timeout)
@@ -216,7 +216,7 @@ class HanseGrid(Grid):
         _read_from_files(phase)
         return received
 
-    def _phase(self, messages: Iterable[Message]) -> Phase | None:
+    def _build_phase(self, messages: Iterable[Message]) -> Phase | None:
         """Convert the app's messages. Read them only once, because they may come from a generator."""
         phase, named = Phase(), None
         for message in messages:
@@ -243,13 +243,13 @@ class HanseGrid(Grid):
             self._on_round(phase.number)
         return phase
 
-    def _begin(self, phase: Phase, *, waits: bool) -> replay.Batch:
+    def _assign_ids(self, phase: Phase, *, waits: bool) -> replay.Batch:
         """Assign ids to the messages."""
         calls = [
             replay.Call(message.metadata.dst_node_id, history_module.fingerprint(outgoing.header))
             for message, outgoing in phase.sent
         ]
-        batch = self._history.batch(phase.kind, phase.number, calls, waits=waits)
+        batch = self._history.assign_ids(phase.kind, phase.number, calls, waits=waits)
         if phase.arrays is not None:
             self._observer.sent(phase.arrays, max(phase.number - (phase.kind is events.Kind.TRAIN), 0))
         for (message, outgoing), numbered in zip(phase.sent, batch.pushed.messages, strict=True):
@@ -261,7 +261,7 @@ class HanseGrid(Grid):
             phase.messages[message_id] = payloads.Push(
                 message_id,
                 message.metadata.dst_node_id,
-                message.metadata.created_at + _ttl_seconds(message),
+                message.metadata.created_at + _choose_ttl_seconds(message),
                 outgoing,
                 flower_messages.error_reply_to(message.metadata),
             )
@@ -272,7 +272,7 @@ class HanseGrid(Grid):
     ) -> concurrent.futures.Future[list[Message]]:
         closed: concurrent.futures.Future[list[Message]] = concurrent.futures.Future()
 
-        def push(message_ids: Collection[str], came: Mapping[str, entries.Received]) -> None:
+        def push(message_ids: Collection[str], recorded: Mapping[str, entries.Received]) -> None:
             self._driver.push(
                 payloads.Batch(
                     batch_id=batch.pushed.batch_id,
@@ -280,13 +280,13 @@ class HanseGrid(Grid):
                     pushes=[push for push in phase.messages.values() if push.message_id in message_ids],
                     timeout_seconds=timeout,
                     waits=batch.pushed.waits,
-                    sender=self._sender_of(phase),
+                    sender=self._identify_sender(phase),
                     round=phase.number,
                     first_round=self._observer.numbering.first_round,
                     is_resent=not batch.new,
                     recorded_replies=[
-                        self._history.received(reply, phase.messages[message_id].outgoing.header)
-                        for message_id, reply in came.items()
+                        self._history.contents.load_reply(reply, phase.messages[message_id].outgoing.header)
+                        for message_id, reply in recorded.items()
                         if message_id in message_ids
                     ],
                 ),
@@ -298,7 +298,7 @@ class HanseGrid(Grid):
         self._history.push(batch, push)
         return closed
 
-    def _sender_of(self, phase: Phase) -> events.Sender:
+    def _identify_sender(self, phase: Phase) -> events.Sender:
         if phase.is_for_gates:
             return events.Sender.MASKS
         if self._is_legacy:
@@ -310,14 +310,16 @@ class HanseGrid(Grid):
         is_whole_round = len(phase.sent) > 1 or self._observer.has_flowers_loop or len(self._clusters) == 1
         return events.Sender.STRATEGY if is_whole_round else events.Sender.OWN_LOOP
 
-    def _recorded(self, outcome: entries.Outcome, push: payloads.Push) -> Message:
+    def _load_result(self, outcome: entries.Outcome, push: payloads.Push) -> Message:
         """Return the result that the app got before a restart."""
-        reply = self._history.reply(outcome, push.outgoing.header)
+        reply = self._history.load_reply(outcome, push.outgoing.header)
         return push.make_error(outcome.code, outcome.reason) if reply is None else reply
 
     def _spool(self, records: Iterable[ArrayRecord]) -> None:
         """Move sent arrays into a file, because an app's variables may keep a reference to every model."""
-        large = [record for record in records if _resident_bytes(record) >= flower_arrays.SPOOL_FROM_BYTES]
+        large = [
+            record for record in records if _count_resident_bytes(record) >= flower_arrays.SPOOL_FROM_BYTES
+        ]
         if self._spool_directory is None or not large:
             return
         try:
@@ -332,13 +334,13 @@ class HanseGrid(Grid):
         now = self._clock()
         with self._lock:
             since, self._last_return = self._last_return, now
-        self._progress.spent(kind.value, now - entered)
+        self._progress.add_seconds(kind.value, now - entered)
         if since is not None and entered > since:
-            self._progress.spent("Aggregate", entered - since)
+            self._progress.add_seconds("Aggregate", entered - since)
         if kind is not events.Kind.QUERY and not self._is_legacy:
             if self._observer.strategy_runs:
                 self._progress.await_strategy(number, kind.value)
-            values = self._progress.measured(number, kind.value, round_metrics.average(received))
+            values = self._progress.record_metrics(number, kind.value, round_metrics.average(received))
             if kind is events.Kind.EVALUATE:
                 self._observer.replied(values)
 
@@ -355,13 +357,13 @@ def _read_from_files(phase: Phase) -> None:
         outgoing.arrays = {digest: regions.get(digest, array) for digest, array in outgoing.arrays.items()}
 
 
-def _resident_bytes(record: ArrayRecord) -> int:
+def _count_resident_bytes(record: ArrayRecord) -> int:
     """Return the length of the arrays that are in memory."""
     sources = map(flower_arrays.bytes_of, record.values())
     return sum(len(source) for source in sources if not isinstance(source, flower_arrays.SpoolRegion))
 
 
-def _ttl_seconds(message: Message) -> float:
+def _choose_ttl_seconds(message: Message) -> float:
     """Return how long a message is valid. Its `ttl`, which apps can read, stays as Flower has set it."""
     ttl = float(message.metadata.ttl)
     return UNCHOSEN_TTL_SECONDS if ttl == DEFAULT_TTL else ttl

@@ -72,31 +72,31 @@ class ModelSaver:
         config: aggregator_config.AggregatorConfig,
         spec: training.FederatedTrainingSpec,
         progress: progress_collector.Collector,
-        changed: Callable[[], object],
+        on_change: Callable[[], object],
         models_in_use: Callable[[], Collection[str] | None] = lambda: None,
     ) -> None:
         """Store the settings; nothing is opened yet.
 
-        changed: called after `progress` has changed.
+        on_change: called after `progress` has changed.
         models_in_use: returns the versions that must stay; None if that is unknown, so that all stay.
         """
         self._models_in_use = models_in_use
         self._config, self._spec = config, spec
-        self._progress, self._changed = progress, changed
+        self._progress, self._on_change = progress, on_change
         self._stores_files, self._app_directory = config.stores_files, config.work_directory / "app"
         self._about_files = ""
         self._packed: tuple[dict[str, pathlib.Path], written_files.Packed] | None = None
-        self._shown = config.model_store_name or config.model_store
+        self._store_name = config.model_store_name or config.model_store
         """The store's name for readers of the status."""
 
-    def refusal(self) -> str:
+    def check_store(self) -> str:
         """Return why no model could be stored at the end, if that is certain before the first round."""
         try:
-            model_store.check(self._url(), self._key())
+            model_store.check(self._build_url(), self._read_key())
         except (OSError, model_store.BlobError) as error:
             if durable.is_full(error):
                 return ""  # there may be space at the end; otherwise the aggregator waits for it
-            return f"Models cannot be stored in {self._shown}: {error}"
+            return f"Models cannot be stored in {self._store_name}: {error}"
         return ""
 
     def store(
@@ -112,26 +112,28 @@ class ModelSaver:
         If the training has succeeded or was stopped, this waits for the store without a time limit.
         """
         if left_out := self._progress.recorder.left_out:
-            finished = _more(finished, left_out)
+            finished = _append_sentence(finished, left_out)
         if not arrays:
             if not self._has_files():
-                return _more(
+                return _append_sentence(
                     finished,
                     "The ServerApp made no arrays, so there is no model. `hanse logs` shows what it printed.",
                 )
-            finished = _more(finished, "The ServerApp made no arrays, so the model has only its files.")
+            finished = _append_sentence(
+                finished, "The ServerApp made no arrays, so the model has only its files."
+            )
             arrays = ArrayRecord()
-        self._progress.model_kept(number)
-        self._changed()
+        self._progress.pin_round(number)
+        self._on_change()
         for attempt in itertools.count():
             try:
-                stored = self._attempt(finished, arrays, number, origin, waits=_waits(finished, attempt))
+                stored = self._try_to_store(finished, arrays, number, origin, waits=_waits(finished, attempt))
             except RetryLaterError as later:
                 log.warning("model not stored yet", error=later.sentence)
                 self._progress.set_obstacle(
                     later.reason, f"{later.sentence} The training waits until it is stored."
                 )
-                self._changed()
+                self._on_change()
                 full = later.reason == reasons.TrainingReason.STORAGE_FULL
                 time.sleep(
                     disk_space.RETRY_SECONDS if full else backoff.seconds(attempt, 1.0, LONGEST_RETRY_SECONDS)
@@ -141,7 +143,7 @@ class ModelSaver:
                 return stored
         raise AssertionError("it is tried without end")
 
-    def _attempt(
+    def _try_to_store(
         self,
         finished: final_report.Finished,
         arrays: ArrayRecord,
@@ -158,28 +160,30 @@ class ModelSaver:
             digest = model_files.write(arrays, file, is_torch=origin.is_torch)
             failpoints.reach("aggregator.model-written")
             archive, files = self._pack_files()
-            card = self._card(arrays, number, digest, origin, files)
-            contents = {model_store.MODEL: file, **archive, **self._app(), **self._rounds()}
-            place = model_store.add(self._url(), cards.to_json(card), contents, self._key())
+            card = self._build_card(arrays, number, digest, origin, files)
+            contents = {model_store.MODEL: file, **archive, **self._read_app(), **self._locate_history()}
+            place = model_store.add(self._build_url(), cards.to_json(card), contents, self._read_key())
             file.unlink()
         except (OSError, ValueError, model_store.BlobError) as error:
             if archive and durable.is_full(error):  # the model is worth more than these files
                 self._stores_files, self._about_files = False, _NO_ROOM_FOR_FILES
-                return self._attempt(finished, arrays, number, origin, waits=waits)
+                return self._try_to_store(finished, arrays, number, origin, waits=waits)
             if waits and not isinstance(error, ValueError):
-                raise self._not_now(error) from error
+                raise self._explain_wait(error) from error
             log.exception("model not stored")
-            without = _more(finished, f"The model could not be stored in {self._shown}: {error}.")
+            without = _append_sentence(
+                finished, f"The model could not be stored in {self._store_name}: {error}."
+            )
             if not finished.succeeded:
-                return _more(without, "The journal keeps the finished rounds.")
+                return _append_sentence(without, "The journal keeps the finished rounds.")
             reason = reasons.TrainingReason.SERVER_APP_FAILED
             return dataclasses.replace(without, succeeded=False, reason=reason)
         self._delete_older_models(place, None if finished.succeeded else number)
         if about_files := self._about_files or files.about_left_out():
-            finished = _more(finished, about_files)
+            finished = _append_sentence(finished, about_files)
         return dataclasses.replace(
             finished,
-            model_uri=f"{model_store.training_url(self._shown, config.namespace, config.name)}/{place}",
+            model_uri=f"{model_store.training_url(self._store_name, config.namespace, config.name)}/{place}",
             model_sha256=digest,
             model_round=number,
         )
@@ -194,11 +198,13 @@ class ModelSaver:
             return
         try:
             keep_rounds = self._spec.model.keep_rounds
-            model_store.prune(self._url(), keep_rounds, self._key(), latest=latest, in_use={*in_use, place})
+            model_store.prune(
+                self._build_url(), keep_rounds, self._read_key(), latest=latest, in_use={*in_use, place}
+            )
         except (OSError, model_store.BlobError) as error:
             log.warning("older models not removed", error=str(error))
 
-    def _app(self) -> dict[str, bytes]:
+    def _read_app(self) -> dict[str, bytes]:
         """Return the packed app, so that the model can be served later; nothing if it is installed."""
         if self._config.app_bundle is None:
             return {}
@@ -209,20 +215,20 @@ class ModelSaver:
             return {}
         return {stored_models.APP: packed}
 
-    def _own_files(self) -> dict[str, bytes]:
+    def _read_app_files(self) -> dict[str, bytes]:
         """Return the files with which the ServerApp started. Raises: AppError."""
-        packed = self._app().get(stored_models.APP)
+        packed = self._read_app().get(stored_models.APP)
         return {} if packed is None else bundle.read(packed)
 
     def _read_lock(self) -> locks.Lock | None:
         try:
-            return locks.parse(self._own_files().get(locks.FILE, b""))
+            return locks.parse(self._read_app_files().get(locks.FILE, b""))
         except app_errors.AppError:  # the model is worth more than its list of packages
             return None
 
     def _has_files(self) -> bool:
         try:
-            return self._stores_files and any(written_files.find(self._app_directory, self._own_files()))
+            return self._stores_files and any(written_files.find(self._app_directory, self._read_app_files()))
         except (OSError, app_errors.AppError):
             return False
 
@@ -233,31 +239,31 @@ class ModelSaver:
         if not self._stores_files:
             return {}, written_files.Packed()
         if self._packed is None:
-            self._packed = self._new_archive()
+            self._packed = self._create_archive()
         return self._packed
 
-    def _new_archive(self) -> tuple[dict[str, pathlib.Path], written_files.Packed]:
+    def _create_archive(self) -> tuple[dict[str, pathlib.Path], written_files.Packed]:
         archive = self._config.work_directory / written_files.ARCHIVE
         try:
-            packed = written_files.pack(self._app_directory, self._own_files(), archive)
+            packed = written_files.pack(self._app_directory, self._read_app_files(), archive)
         except (OSError, app_errors.AppError) as error:  # the model is worth more than these files
             log.warning("model stored without the ServerApp's files", error=str(error))
             return {}, written_files.Packed()
         return ({written_files.ARCHIVE: archive} if packed.sizes else {}), packed
 
-    def _rounds(self) -> dict[str, pathlib.Path]:
+    def _locate_history(self) -> dict[str, pathlib.Path]:
         """Return the file with the history of all rounds, if there is one."""
         path = self._config.journal_path / round_history.FILE
         return {round_history.FILE: path} if path.is_file() else {}
 
-    def _not_now(self, error: Exception) -> RetryLaterError:
+    def _explain_wait(self, error: Exception) -> RetryLaterError:
         if durable.is_full(error):
-            why = f"{self._shown} has no space for the model ({error}). Free some."
+            why = f"{self._store_name} has no space for the model ({error}). Free some."
             return RetryLaterError(reasons.TrainingReason.STORAGE_FULL, why)
-        why = f"{self._shown} rejects the model: {str(error).rstrip('.')}."
+        why = f"{self._store_name} rejects the model: {str(error).rstrip('.')}."
         return RetryLaterError(reasons.TrainingReason.STORAGE_UNAVAILABLE, why)
 
-    def _card(
+    def _build_card(
         self, arrays: ArrayRecord, number: int, digest: str, origin: Origin, files: written_files.Packed
     ) -> cards.Card:
         notices = self._progress.recorder.gate_notices
@@ -268,8 +274,8 @@ class ModelSaver:
             round=number,
             app_digest=self._config.app_digest,
             dataset=self._spec.dataset,
-            examples=self._progress.examples(),
-            metrics=self._progress.metrics(),
+            examples=self._progress.list_examples(),
+            metrics=self._progress.list_metrics(),
             sha256=digest,
             arrays=model_files.describe(arrays),
             array_names=list(arrays),
@@ -292,10 +298,10 @@ class ModelSaver:
             state_losses=[loss.to_card() for loss in self._progress.state_losses],
         )
 
-    def _url(self) -> str:
+    def _build_url(self) -> str:
         return model_store.training_url(self._config.model_store, self._config.namespace, self._config.name)
 
-    def _key(self) -> model_store.Key:
+    def _read_key(self) -> model_store.Key:
         """Read the credentials each time, so that a Secret that changed during the training is used."""
         endpoint, directory = self._spec.model.endpoint or "", self._config.model_store_credentials
         return (
@@ -312,5 +318,5 @@ def _waits(finished: final_report.Finished, attempt: int) -> bool:
     return finished.outcome is not final_report.Outcome.PAUSED
 
 
-def _more(finished: final_report.Finished, sentence: str) -> final_report.Finished:
+def _append_sentence(finished: final_report.Finished, sentence: str) -> final_report.Finished:
     return dataclasses.replace(finished, message=f"{finished.message} {sentence}")

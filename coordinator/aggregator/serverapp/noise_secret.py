@@ -21,7 +21,7 @@ class NoiseSecret:
     ) -> None:
         """Read the secret, or draw and write it. Raises: JournalUnusableError."""
         # A journal with messages and no secret is from an older release. Its rounds replay without masks.
-        fact = journal.fact(
+        fact = journal.ensure_fact(
             schema.NOISE_SECRET,
             lambda: f"{history.recorded_ids}:{secrets.token_hex(randomness.SECRET_BYTES)}",
         )

@@ -73,7 +73,7 @@ class TrainingObserver:
         self.check_strategy: Callable[[object], None] = lambda strategy: None
         """Raises TrainingOverError for a strategy that this training cannot use."""
         self.run_aggregation: Callable[[object, Callable[[], Any]], Any] = lambda strategy, call: call()
-        """Runs a strategy's `aggregate_train`. Raises TrainingOverError if this training cannot use its result."""
+        """Runs a strategy's `aggregate_train`. Raises TrainingOverError if its result cannot be used."""
         self.check_model: Callable[[ArrayRecord], None] = lambda arrays: None
         """Raises TrainingOverError for a strategy's arrays that this training cannot use."""
         self.traps = array_traps.Traps()
@@ -140,7 +140,7 @@ class TrainingObserver:
         self.has_flowers_loop = not any(
             "start" in vars(cls) for cls in type(strategy).__mro__ if not cls.__module__.startswith("flwr.")
         )
-        self._progress.total(self.numbering.through(num_rounds))
+        self._progress.set_total(self.numbering.through(num_rounds))
 
     def returned(self, arrays: ArrayRecord) -> None:
         """A strategy's `start` has returned. These arrays are the model, even if others were aggregated last.
@@ -324,12 +324,14 @@ class TrainingObserver:
 
         Raises: TrainingOverError if they contain NaN or infinity, because all further rounds would be lost.
         """
-        self._progress.recorder.aggregated(self.numbering.through(server_round), "Train")
+        self._progress.recorder.aggregated(
+            self.numbering.through(server_round), training.MetricPhase.TRAIN.value
+        )
         if arrays is not None and len(arrays):
             self._take(arrays, self.numbering.through(server_round), "of the aggregate")
         elif self._has_no_examples:
             self.round_without_examples = self.numbering.through(server_round)
-        self._measured(server_round, "Train", values)
+        self._measured(server_round, training.MetricPhase.TRAIN.value, values)
 
     def _take(self, arrays: ArrayRecord, number: int, which: str) -> None:
         self.check_model(arrays)
@@ -351,19 +353,21 @@ class TrainingObserver:
             log.warning("array of the model needs attention", detail=sentence)
 
     def evaluate_aggregated(self, server_round: int, values: Mapping[str, Any] | None) -> None:
-        self._progress.recorder.aggregated(self.numbering.through(server_round), "Evaluate")
-        self._measured(server_round, "Evaluate", values)
+        self._progress.recorder.aggregated(
+            self.numbering.through(server_round), training.MetricPhase.EVALUATE.value
+        )
+        self._measured(server_round, training.MetricPhase.EVALUATE.value, values)
         self._evaluations.clear()
 
     def server_evaluated(self, server_round: int, values: Mapping[str, Any] | None) -> None:
-        self._measured(server_round, "ServerEvaluate", values)
+        self._measured(server_round, training.MetricPhase.SERVER_EVALUATE.value, values)
 
     def _measured(self, server_round: int, phase: str, values: Mapping[str, Any] | None) -> None:
         if values:
             number, metrics = self.numbering.through(server_round), round_metrics.without_weight(values)
             # Before its first round, a later start evaluates the same arrays as the previous start after its
             # last round.
-            recorded = self._progress.measured(number, phase, metrics, first=server_round == 0)
+            recorded = self._progress.record_metrics(number, phase, metrics, first=server_round == 0)
             if server_round:
                 self._offer(phase, recorded)
         self._progress.confirm_metrics()

@@ -128,7 +128,7 @@ class Compaction:
         if self._writing is not None and not self._writing.done():
             return
         try:
-            progress = {"model-round": self._observer.round, **self._progress.kept()}
+            progress = {"model-round": self._observer.round, **self._progress.export_state()}
             watched = {"progress": progress, "choice": self._observer.choice.state()}
             serialized = object_state.write({**start.arguments, **roots, **watched}, start.origins)
             start.snapshot_bytes = len(serialized.state) + sum(map(len, serialized.blobs))
@@ -145,7 +145,7 @@ class Compaction:
         if not self._is_due(start, server_round):  # this snapshot is larger than the last one
             return
         try:
-            snapshot, late_messages = self._history.entry_of(start.place, server_round, again)
+            snapshot, late_messages = self._history.draft_snapshot(start.place, server_round, again)
         except errors.JournalUnusableError:
             return  # the next write reports it
         start.round, start.grown_bytes = server_round, self._journal.grown_bytes
@@ -216,14 +216,16 @@ class Compaction:
         """Restore the app's objects. Raises: ValueError, before anything is changed."""
 
         def make(number: int, dtype: str, shape: tuple[int, ...], stype: str) -> Array:
-            return self._history.array_at(attachment, snapshot.arrays[number], dtype, shape, stype)
+            return self._history.contents.open_array(attachment, snapshot.arrays[number], dtype, shape, stype)
 
         try:
             return object_state.read(attachment[: snapshot.state_bytes], origins, make)
         except object_state.Mismatch as error:
             raise ValueError(f"the strategy is another than before: {error}") from error
         except object_state.Unreadable as error:
-            self._history.report_damage(f"the snapshot of round {snapshot.round} cannot be read: {error}")
+            self._history.contents.report_damage(
+                f"the snapshot of round {snapshot.round} cannot be read: {error}"
+            )
 
 
 def _copy(blob: object_state.Blob, region: segments.Region) -> bytes:

@@ -30,7 +30,7 @@ class Total:
         self._journal, self._progress = journal, progress
         self._lock = threading.Lock()
         self._over = False
-        self._written = int(journal.fact(schema.ROUNDS, lambda: str(rounds)))
+        self._written = int(journal.ensure_fact(schema.ROUNDS, lambda: str(rounds)))
         self._rounds = max(rounds, self._written)
         self._write(self._rounds)
 
@@ -45,7 +45,7 @@ class Total:
             if self._over or rounds <= self._rounds:
                 return
             self._rounds = rounds
-            self._progress.total(rounds)
+            self._progress.set_total(rounds)
         log.info("rounds raised", rounds=rounds)
 
     def after(self, played: int) -> int:

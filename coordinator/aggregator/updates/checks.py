@@ -53,19 +53,19 @@ class Limits:
     hides_values: bool = False
 
 
-def refusal(violation: UpdateViolation, message: str, array: str = "") -> events.Refused:
+def refuse(violation: UpdateViolation, message: str, array: str = "") -> events.Refused:
     """Return why an update is refused. Every refusal is created here."""
     return events.Refused(violation.value, message[:_MAXIMUM_MESSAGE], array[:_MAXIMUM_NAME])
 
 
-def structure_refusal(violation: UpdateViolation, difference: str, array: str = "") -> events.Refused:
+def refuse_structure(violation: UpdateViolation, difference: str, array: str = "") -> events.Refused:
     """Return the refusal of a reply that differs from what was sent, with the setting that allows it."""
     if len(array) > _NAME_IN_STATUS:
         difference = difference.replace(array, f"…{array[-_NAME_IN_STATUS:]}")
-    return refusal(violation, f"{difference}; to allow it, set spec.updateChecks.structure: Any", array)
+    return refuse(violation, f"{difference}; to allow it, set spec.updateChecks.structure: Any", array)
 
 
-def limits_of(spec: training.FederatedTrainingSpec, *, hides_values: bool) -> Limits:
+def read_limits(spec: training.FederatedTrainingSpec, *, hides_values: bool) -> Limits:
     bounds = spec.update_checks
     return Limits(
         bounds.maximum_update_bytes,
@@ -110,7 +110,7 @@ def check_header(
     """
     total = sum(entry.length_bytes for entries in received.values() for entry in entries)
     if total > limits.maximum_update_bytes:
-        return refusal(
+        return refuse(
             UpdateViolation.TOO_LARGE,
             f"the reply has {total} bytes of arrays, at most {limits.maximum_update_bytes} are allowed"
             " (spec.updateChecks.maximumUpdateBytes)",
@@ -119,21 +119,21 @@ def check_header(
         return problem
     for entries in received.values():
         for entry in entries:
-            if problem := _check_claim(entry):
+            if problem := _check_description(entry):
                 return problem
     if kind is not events.Kind.TRAIN or limits.structure is training.Structure.ANY or not any(sent.values()):
         return None
     if not any(received.values()):
-        return structure_refusal(
+        return refuse_structure(
             UpdateViolation.MISSING_ARRAY,
             f"the reply has no arrays, {sum(map(len, sent.values()))} were sent",
         )
-    if (model := sent_model(sent)) is None:
+    if (model := find_sent_model(sent)) is None:
         return None
-    return _check_structure(sent[model], received[reply_record(model, sent, received)])
+    return _check_structure(sent[model], received[find_reply_record(model, sent, received)])
 
 
-def sent_model(sent: Description) -> str | None:
+def find_sent_model(sent: Description) -> str | None:
     """Return the name of the record to which AsSent applies; None if the message has no such record."""
     full = [name for name, entries in sent.items() if entries]
     if len(full) == 1 and any(_is_floating(entry) for entry in sent[full[0]]):
@@ -141,7 +141,7 @@ def sent_model(sent: Description) -> str | None:
     return None
 
 
-def reply_record(model: str, sent: Description, received: Description) -> str:
+def find_reply_record(model: str, sent: Description, received: Description) -> str:
     """Return the name of the reply's record that corresponds to the sent one.
 
     This is the one with the same name; otherwise the first with the same array names; otherwise the first
@@ -154,7 +154,7 @@ def reply_record(model: str, sent: Description, received: Description) -> str:
     return next((name for name in full if {entry.name for entry in received[name]} == sent_names), full[0])
 
 
-def examples_of(metrics: Mapping[str, object]) -> int | None:
+def read_examples(metrics: Mapping[str, object]) -> int | None:
     """Return the example count of a reply that passed check_header; None if it has none.
 
     It is an integer, and becomes 0 only for 0.
@@ -181,7 +181,7 @@ def check_examples(metrics: Mapping[str, object], limits: Limits) -> events.Refu
         )
     else:
         return None
-    return refusal(UpdateViolation.EXAMPLE_COUNT_INVALID, problem)
+    return refuse(UpdateViolation.EXAMPLE_COUNT_INVALID, problem)
 
 
 def check_npy_header(prefix: bytes, entry: ArrayDescription) -> events.Refused | None:
@@ -195,25 +195,25 @@ def check_npy_header(prefix: bytes, entry: ArrayDescription) -> events.Refused |
     try:
         header = npy.read_header(prefix)
     except ValueError as error:
-        return refusal(
+        return refuse(
             UpdateViolation.UNREADABLE, f"array {entry.name} is no readable .npy file: {error}", entry.name
         )
     if entry.dtype:  # Flower's older API sends neither type nor shape
         if header.dtype != npy.dtype_of(entry.dtype):
-            return refusal(
+            return refuse(
                 UpdateViolation.DTYPE_MISMATCH,
                 f"array {entry.name} is said to be {entry.dtype}, its bytes are {header.dtype}",
                 entry.name,
             )
         if header.shape != entry.shape:
-            return refusal(
+            return refuse(
                 UpdateViolation.SHAPE_MISMATCH,
-                f"array {entry.name} is said to have shape {_shape(entry.shape)},"
-                f" its bytes have {_shape(header.shape)}",
+                f"array {entry.name} is said to have shape {_format_shape(entry.shape)},"
+                f" its bytes have {_format_shape(header.shape)}",
                 entry.name,
             )
     if entry.length_bytes != header.total_bytes:
-        return refusal(
+        return refuse(
             UpdateViolation.UNREADABLE,
             f"array {entry.name} has {entry.length_bytes} bytes, its header calls for {header.total_bytes}",
             entry.name,
@@ -246,7 +246,7 @@ def check_values(
                 at = position + int(np.argmin(finite))
                 value = received.reshape(-1)[at - position]
                 fault = "is not finite" if limits.hides_values else f"is {value} at element {at}"
-                return refusal(
+                return refuse(
                     UpdateViolation.NOT_FINITE,
                     f"array {name} {fault}; every value must be finite,"
                     " so check the data and the learning rate",
@@ -254,24 +254,24 @@ def check_values(
                 )
             position += received.size
             if limits.maximum_norm is not None:
-                square += _square(received, before)
+                square += _sum_squares(received, before)
         squares.append(square)
     if limits.maximum_norm is not None:
         norm = math.sqrt(math.fsum(squares)) if all(map(math.isfinite, squares)) else math.inf
         if not norm <= limits.maximum_norm:
             norm_text = "too large" if limits.hides_values else f"{norm:.6g}"
-            return refusal(
+            return refuse(
                 UpdateViolation.NORM_EXCEEDED,
                 f"the update's L2 norm is {norm_text}, at most {limits.maximum_norm:g} is allowed"
                 " (spec.updateChecks.maximumNorm)",
             )
-    return events.Accepted(examples_of(metrics))
+    return events.Accepted(read_examples(metrics))
 
 
 # -- Helpers --------------------------------------------------------------------------------------
 
 
-def _shape(shape: Iterable[int]) -> str:
+def _format_shape(shape: Iterable[int]) -> str:
     return "(" + ", ".join(map(str, shape)) + ")"
 
 
@@ -280,7 +280,7 @@ def _is_floating(entry: ArrayDescription) -> bool:
     return dtype is not None and dtype.kind in "fc"
 
 
-def _check_claim(entry: ArrayDescription) -> events.Refused | None:
+def _check_description(entry: ArrayDescription) -> events.Refused | None:
     """Check that a description is plausible. Flower's older API has no dtype, so there is nothing
     to check.
     """
@@ -289,17 +289,17 @@ def _check_claim(entry: ArrayDescription) -> events.Refused | None:
     dtype = npy.dtype_of(entry.dtype)
     if dtype is None:
         text = f"array {entry.name} is said to be {entry.dtype[:40]}, which is no type that can be read"
-        return refusal(UpdateViolation.UNREADABLE, text, entry.name)
+        return refuse(UpdateViolation.UNREADABLE, text, entry.name)
     if not npy.can_be_made(entry.shape, dtype):
         text = f"array {entry.name} is said to have more dimensions or bytes than numpy can count"
-        return refusal(UpdateViolation.UNREADABLE, text, entry.name)
+        return refuse(UpdateViolation.UNREADABLE, text, entry.name)
     data_bytes = math.prod(entry.shape) * dtype.itemsize
     if not data_bytes < entry.length_bytes <= data_bytes + npy.MAXIMUM_HEADER_BYTES:
         text = (
             f"array {entry.name} has {entry.length_bytes} bytes, which is no {entry.dtype} array of shape"
-            f" {_shape(entry.shape)}"
+            f" {_format_shape(entry.shape)}"
         )
-        return refusal(UpdateViolation.UNREADABLE, text, entry.name)
+        return refuse(UpdateViolation.UNREADABLE, text, entry.name)
     return None
 
 
@@ -332,28 +332,28 @@ def _check_structure(
     repeated = [name for name, number in collections.Counter(e.name for e in received).items() if number > 1]
     if repeated:
         text = f"array {repeated[0]} is in the reply twice"
-        return refusal(UpdateViolation.UNEXPECTED_ARRAY, text, repeated[0])
+        return refuse(UpdateViolation.UNEXPECTED_ARRAY, text, repeated[0])
     by_name = {entry.name: entry for entry in received}
     for want in sent:
         received_entry = by_name.pop(want.name, None)
         if received_entry is None:
             text = f"array {want.name} was sent and is not in the reply"
-            return structure_refusal(UpdateViolation.MISSING_ARRAY, text, want.name)
+            return refuse_structure(UpdateViolation.MISSING_ARRAY, text, want.name)
         if not _types_fit(want, received_entry):
             text = f"array {want.name} was sent as {want.dtype} and came back as {received_entry.dtype}"
-            return structure_refusal(UpdateViolation.DTYPE_MISMATCH, text, want.name)
+            return refuse_structure(UpdateViolation.DTYPE_MISMATCH, text, want.name)
         if received_entry.shape != want.shape and npy.dtype_of(want.dtype) != np.dtype(np.uint8):
-            sent_as, came_as = _shape(want.shape), _shape(received_entry.shape)
+            sent_as, came_as = _format_shape(want.shape), _format_shape(received_entry.shape)
             text = f"array {want.name} was sent with shape {sent_as} and came back as {came_as}"
-            return structure_refusal(UpdateViolation.SHAPE_MISMATCH, text, want.name)
+            return refuse_structure(UpdateViolation.SHAPE_MISMATCH, text, want.name)
     if by_name:
         extra = next(iter(by_name))
         text = f"array {extra} is in the reply and was not sent"
-        return structure_refusal(UpdateViolation.UNEXPECTED_ARRAY, text, extra)
+        return refuse_structure(UpdateViolation.UNEXPECTED_ARRAY, text, extra)
     return None
 
 
-def _square(received: Array, before: Array | None) -> float:
+def _sum_squares(received: Array, before: Array | None) -> float:
     """Return the sum of squares of received - before, in float64, in numpy's fixed pairwise order."""
     wide = np.complex128 if received.dtype.kind == "c" else np.float64
     with np.errstate(over="ignore", invalid="ignore"):

@@ -43,13 +43,13 @@ def read_sketch(sent: codec.OutgoingMessage, header: pb.MessageHeader, reply: in
     Raises: OSError, ValueError or EOFError if the arrays cannot be read any more.
     """
     is_update = events.kind_of(sent.header.message_type) is events.Kind.TRAIN
-    if not is_update or verification.is_free(sent.header) or mask_messages.text_in(sent.header):
+    if not is_update or verification.allows_any_structure(sent.header) or mask_messages.text_in(sent.header):
         return None
-    returned = {entry.name: entry for _, entry in verification.array_entries(header)}
+    returned = {entry.name: entry for _, entry in verification.iterate_arrays(header)}
     largest = sorted(
         (
             (entry, returned[entry.name])
-            for _, entry in verification.array_entries(sent.header)
+            for _, entry in verification.iterate_arrays(sent.header)
             if entry.name in returned
         ),
         key=lambda pair: (-pair[0].length_bytes, pair[0].name),
@@ -59,7 +59,7 @@ def read_sketch(sent: codec.OutgoingMessage, header: pb.MessageHeader, reply: in
     for number, (before, after) in enumerate(largest[:ARRAYS]):
         if {before.serialization, after.serialization} != {npy.SERIALIZATION}:
             continue
-        change = _change(sent.arrays[before.digest], reply.source_of(after.digest))
+        change = _change(sent.arrays[before.digest], reply.open_source(after.digest))
         if change is not None:
             update[number * _ARRAY_ELEMENTS : number * _ARRAY_ELEMENTS + change.size] = change
             is_empty = False
@@ -70,7 +70,7 @@ def _change(
     sent: codec.Buffer | codec.ByteSource, received: codec.Buffer | codec.ByteSource
 ) -> npt.NDArray[np.float32] | None:
     """Return some elements of received - sent; None if the difference is no change of a model."""
-    before, after = verification.layout_of(sent), verification.layout_of(received)
+    before, after = verification.read_layout(sent), verification.read_layout(received)
     is_model = before.dtype.kind == "f" and verification.is_comparable(before, after)
     if not is_model or before.fortran_order != after.fortran_order:
         return None
@@ -83,8 +83,8 @@ def _change(
         return np.concatenate(
             [
                 np.subtract(
-                    verification.elements_of(received, after.start, after.dtype, place, place + length),
-                    verification.elements_of(sent, before.start, before.dtype, place, place + length),
+                    verification.read_elements(received, after.start, after.dtype, place, place + length),
+                    verification.read_elements(sent, before.start, before.dtype, place, place + length),
                     dtype=np.float32,
                     casting="unsafe",
                 )

@@ -57,7 +57,7 @@ class Reply:
         self._small: dict[bytes, bytearray] = {}
         self._small_bytes = 0
         self._unwritten: collections.deque[tuple[_Place, int, bytes]] = collections.deque()
-        self._there: set[bytes] = set()
+        self._already_stored: set[bytes] = set()
         """Arrays whose bytes are passed again but are already in their place, see `resume`."""
         self.refused = False
 
@@ -78,11 +78,11 @@ class Reply:
                 self._regions[digest] = self._files.reopen(array.segment, array.offset, array.length)
             else:
                 small[digest] = attachment[array.offset : end]
-        self._there = set(self._regions)
+        self._already_stored = set(self._regions)
 
-        def kept(entry: pb.ArrayEntry, length: int) -> Iterator[codec.Buffer]:
+        def read_stored(entry: pb.ArrayEntry, length: int) -> Iterator[codec.Buffer]:
             region = self._regions.get(entry.digest)
-            if region is None or entry.digest not in self._there:
+            if region is None or entry.digest not in self._already_stored:
                 yield small.get(entry.digest, b"")[:length]
                 return
             if len(region) != entry.length_bytes:
@@ -90,13 +90,13 @@ class Reply:
             for start in range(0, length, _READ_BYTES):
                 yield region.read(start, min(_READ_BYTES, length - start))
 
-        happened = incoming.resume(record.part(attachment), kept)
-        self._there.clear()
+        happened = incoming.resume(record.part(attachment), read_stored)
+        self._already_stored.clear()
         return happened
 
     @property
-    def stored(self) -> bool:
-        """Whether all received bytes have space in the file."""
+    def uses_disk(self) -> bool:
+        """Whether any of its arrays has taken space in a segment."""
         return bool(self._regions)
 
     def refuse(self) -> None:
@@ -124,7 +124,7 @@ class Reply:
         return 0
 
     def _write(self, place: _Place, position: int, data: codec.Buffer) -> None:
-        if place.digest in self._there:
+        if place.digest in self._already_stored:
             return
         region = self._regions.get(place.digest)
         if region is None:
@@ -143,14 +143,14 @@ class Reply:
             segment_numbers.append(region.number)
         return region
 
-    def sink(self, entry: pb.ArrayEntry) -> codec.Sink:
+    def open_sink(self, entry: pb.ArrayEntry) -> codec.Sink:
         """Return the function that takes the bytes of one array in order. Bytes without disk space wait for
         `write_again`.
 
         The returned function raises OSError if the disk fails.
         """
         fits = self._small_bytes + entry.length_bytes <= IN_MEMORY_TOTAL_BYTES
-        if entry.length_bytes < IN_MEMORY_BYTES and fits and entry.digest not in self._there:
+        if entry.length_bytes < IN_MEMORY_BYTES and fits and entry.digest not in self._already_stored:
             self._small_bytes += entry.length_bytes
             small = self._small.setdefault(entry.digest, bytearray())
 
@@ -178,19 +178,19 @@ class Reply:
 
         return write
 
-    def array_of(self, entry: pb.ArrayEntry) -> Array:
+    def open_array(self, entry: pb.ArrayEntry) -> Array:
         shape = tuple(entry.shape)
         region = self._regions.get(entry.digest)
         if region is None:
             return Array(entry.dtype, shape, entry.serialization, bytes(self._small.get(entry.digest, b"")))
         return flower_arrays.SpooledArray(entry.dtype, shape, entry.serialization, region, entry.digest)
 
-    def written(
+    def to_entry(
         self, message_id: str, node: int, verdict: events.Verdict, header: pb.MessageHeader
     ) -> tuple[entries.Received, bytes]:
         """Return the reply's journal entry and its attachment."""
         head = header.SerializeToString()
-        arrays, attachment = self._laid_out(head)
+        arrays, attachment = self._lay_out(head)
         flower_arrays.begin_sync(
             region for region in self._regions.values() if len(region) <= BEGIN_SYNC_BYTES
         )
@@ -203,13 +203,13 @@ class Reply:
         )
         return entry, attachment
 
-    def record(
+    def to_partial_record(
         self, cluster: str, node: int, part: transfers.Part
     ) -> tuple[partial_replies.Record, bytes] | None:
         """Return the journal's record of the received part; None if some of it is not written yet."""
         if self.refused or self._unwritten or len(part.head) > partial_replies.HEAD_BYTES:
             return None
-        arrays, attachment = self._laid_out(part.head)
+        arrays, attachment = self._lay_out(part.head)
         record = partial_replies.Record(
             cluster=cluster,
             node=node,
@@ -223,24 +223,24 @@ class Reply:
         )
         return record, attachment
 
-    def _laid_out(self, head: bytes) -> tuple[tuple[entries.StoredArray, ...], bytes]:
+    def _lay_out(self, head: bytes) -> tuple[tuple[entries.StoredArray, ...], bytes]:
         """Return the locations of the arrays, and an attachment with `head` followed by the small arrays."""
         offset, parts = len(head), [head]
         stored = [
-            _stored(digest, region.number, region.offset, len(region))
+            _locate(digest, region.number, region.offset, len(region))
             for digest, region in self._regions.items()
         ]
         for digest, small in self._small.items():
-            stored.append(_stored(digest, 0, offset, len(small)))
+            stored.append(_locate(digest, 0, offset, len(small)))
             parts.append(bytes(small))
             offset += len(small)
         return tuple(stored), b"".join(parts)
 
-    def source_of(self, digest: bytes) -> codec.ByteSource | bytes:
+    def open_source(self, digest: bytes) -> codec.ByteSource | bytes:
         """Return the serialised bytes of an array, to be read in parts."""
         region = self._regions.get(digest)
         return bytes(self._small.get(digest, b"")) if region is None else region
 
 
-def _stored(digest: bytes, segment: int, offset: int, length: int) -> entries.StoredArray:
+def _locate(digest: bytes, segment: int, offset: int, length: int) -> entries.StoredArray:
     return entries.StoredArray(digest=digest.hex(), segment=segment, offset=offset, length=length)

@@ -14,11 +14,10 @@ def _aggregator() -> None:
     from federation.system import durable, operating_system
 
     def flush(self: Any) -> Any:
-        with self._lock:
-            self._number += len(self._unwritten)
-            self._unwritten = []
-            calls, self._waiting = self._waiting, []
-        return calls
+        pending = self._buffer.begin_write()
+        self._number += len(pending.rows)
+        self._buffer.end_write()
+        return pending.callbacks
 
     database.Journal._flush = flush  # type: ignore[method-assign]
     database.Journal.compact = lambda *_: None  # type: ignore[method-assign]

@@ -221,7 +221,7 @@ def test_the_ids_of_a_lost_course_stay_unknown_through_restarts(hub: Aggregators
     hub.restart()
     kept = hub.send()
     hub.restart()
-    hub.journal.compact(snapshot(1, 0, hub.journal.position(), hub.ids.last_number), b"", {})
+    hub.journal.compact(snapshot(1, 0, hub.journal.read_position(), hub.ids.last_number), b"", {})
     hub.restart()
     beyond = kept.replace("-4-", "-6-")
     hub.send()
@@ -232,7 +232,7 @@ def test_the_ids_of_a_lost_course_stay_unknown_through_restarts(hub: Aggregators
 
 def test_a_journal_of_an_older_release_knows_its_prefix(hub: Aggregators) -> None:
     message_id = hub.send()
-    hub.journal.compact(snapshot(1, 0, hub.journal.position(), hub.ids.last_number), b"", {})
+    hub.journal.compact(snapshot(1, 0, hub.journal.read_position(), hub.ids.last_number), b"", {})
     hub.restart()
     assert hub.ids.is_recorded(message_id)
 
@@ -242,7 +242,7 @@ def test_a_cut_is_no_damage(hub: Aggregators, kept: int) -> None:
     """The numbers of entries that a snapshot had replaced stay missing."""
     hub.send()
     hub.send()
-    hub.journal.compact(snapshot(1, 1, hub.journal.position(), 4), b"", {})
+    hub.journal.compact(snapshot(1, 1, hub.journal.read_position(), 4), b"", {})
     hub.restart()
     course = hub.ids.course
     hub.ids.discard_after(2 * kept)
@@ -258,7 +258,7 @@ def test_a_journal_without_messages_begins_another_history(hub: Aggregators) -> 
     lost = hub.send()
     hub.restart(from_snapshot=True)
     assert not hub.ids.is_of_history(lost)
-    assert outbox.history_of(hub.send()) == hub.journal.fact(schema.PREFIX, str)
+    assert outbox.history_of(hub.send()) == hub.journal.ensure_fact(schema.PREFIX, str)
 
 
 def test_each_record_outlasts_a_restart(hub: Aggregators) -> None:

@@ -130,7 +130,7 @@ def test_where_an_earlier_process_went_on_is_known(tmp_path: Path) -> None:
         past = call_history.History(journal)
         went_on = [past.is_replaying]
         for _ in range(2):
-            assert past.nodes() == [entries.Node(node=NODES[0], cluster=A)]
+            assert past.list_nodes() == [entries.Node(node=NODES[0], cluster=A)]
             went_on.append(past.is_replaying)
     assert went_on == [True, True, False]
 

@@ -84,7 +84,7 @@ class Life:
         ]
         assert self.client.reply is not None
         for entry in codec.entries_of(sent.header):
-            assert self.client.reply.array_of(entry).data == sent.arrays[entry.digest]
+            assert self.client.reply.open_array(entry).data == sent.arrays[entry.digest]
 
 
 def stored(root: Path) -> int:

@@ -28,7 +28,7 @@ def diverge(directory: Path, in_round: int) -> str:
         history = call_history.History(journal, restarts_round=True, on_divergence=messages.append)
         for number in range(1, in_round + 1):
             call = replay.Call(ZURICH.node, "other" if number == in_round else "same")
-            history.batch(events.Kind.TRAIN, number, [call], waits=True)
+            history.assign_ids(events.Kind.TRAIN, number, [call], waits=True)
     again(directory)  # it deletes the segments that no entry names
     return messages[0]
 

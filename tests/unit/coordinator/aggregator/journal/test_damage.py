@@ -27,7 +27,7 @@ ROUNDS = 10
 
 
 def recovered_from(journal: database.Journal) -> Recovered:
-    return [(entries.write(entry), journal.attachment(number)) for entry, number in journal.recovered]
+    return [(entries.write(entry), journal.read_attachment(number)) for entry, number in journal.recovered]
 
 
 @pytest.fixture(scope="module")
@@ -35,14 +35,14 @@ def written(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, Recovered]:
     """A journal with attachments of several pages, and room that entries replaced by a snapshot left free."""
     directory = tmp_path_factory.mktemp("written") / "journal"
     journal = database.Journal(directory, FACTS)
-    journal.fact("run", lambda: "run-7")
+    journal.ensure_fact("run", lambda: "run-7")
     rng = random.Random(7)
     for number in range(ROUNDS):
         batch = pushed(f"b{number}", "said", number=number)
         journal.append(batch)
         journal.append(received(f"b{number}-7"), rng.randbytes(rng.choice([100, 3000, 9000])))
         journal.append(closed(batch))
-        until = journal.position()
+        until = journal.read_position()
         if number == ROUNDS // 2:
             journal.compact(snapshot(number, 6, until, 2 * number), b"state", {})
     journal.close()
@@ -176,7 +176,7 @@ def test_damage_during_the_replay_is_reported(tmp_path: Path) -> None:
     with contextlib.closing(database.Journal(tmp_path, FACTS)) as journal:
         history = call_history.History(journal, on_damage=causes.append)
         with pytest.raises(errors.JournalDamagedError):
-            history.reply(entries.Outcome(message_id="b1-7", reply="b1-7"), pb.MessageHeader())
+            history.load_reply(entries.Outcome(message_id="b1-7", reply="b1-7"), pb.MessageHeader())
     assert causes == ["the reply to b1-7 is missing"]
 
 
@@ -185,7 +185,7 @@ def test_a_discarded_snapshot_leaves_no_damage(tmp_path: Path) -> None:
     with contextlib.closing(database.Journal(tmp_path, FACTS)) as journal:
         for entry in (pushed("b1", "a"), received("b1-7"), nodes()):
             journal.append(entry)
-        journal.compact(snapshot(1, 0, journal.position(), 3), b"state", {"b1-7": ("train", "")})
+        journal.compact(snapshot(1, 0, journal.read_position(), 3), b"state", {"b1-7": ("train", "")})
     with contextlib.closing(database.Journal(tmp_path, FACTS)) as journal:
         call_history.History(journal, restarts_round=True).begin_start(12345, lambda *_: None)
     assert again(tmp_path) == [received("b1-7")]

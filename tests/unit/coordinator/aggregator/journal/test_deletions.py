@@ -41,7 +41,7 @@ def journal(tmp_path: Path) -> Iterator[database.Journal]:
 def snapshot_in_segment_2(journal: database.Journal) -> entries.Snapshot:
     (region,) = journal.segments.allocate_apart([len(DATA)])
     region.write(0, DATA)
-    return snapshot(1, 0, journal.position(), 2).model_copy(
+    return snapshot(1, 0, journal.read_position(), 2).model_copy(
         update={"arrays": stored(region, "", DATA).arrays}
     )
 

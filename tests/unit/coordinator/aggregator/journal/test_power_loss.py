@@ -39,7 +39,7 @@ def compact(journal: database.Journal, rounds: int) -> entries.Snapshot:
     (region,) = journal.segments.allocate_apart([len(model)])
     region.write(0, model)
     fields = {"arrays": stored(region, "", model).arrays, "state_bytes": 5, "calls": 2 * rounds}
-    entry = snapshot(rounds, 0, journal.position(), 3 * rounds).model_copy(update=fields)
+    entry = snapshot(rounds, 0, journal.read_position(), 3 * rounds).model_copy(update=fields)
     journal.compact(entry, b"state", {})
     return entry
 

@@ -243,7 +243,7 @@ def test_a_snapshot_is_told_and_its_arrays_are_looked_at(tmp_path: Path) -> None
     journal.append(pushed("b1", "a"))
     stored = with_array(journal, "of", b"z" * 80_000).arrays
     snapshot = entries.Snapshot(
-        start=1, round=3, rounds=9, after=0, until=journal.position(), calls=0, messages=3, nodes=(),
+        start=1, round=3, rounds=9, after=0, until=journal.read_position(), calls=0, messages=3, nodes=(),
         state_bytes=5, arrays=stored,
     )  # fmt: skip
     journal.compact(snapshot, b"state", {})

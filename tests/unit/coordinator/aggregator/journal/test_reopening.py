@@ -42,7 +42,7 @@ def retried(
 ) -> list[entries.Any]:
     """Append entries, retry, and return what this process and the next one replay."""
     journal = database.Journal(directory, FACTS)
-    journal.fact(schema.PREFIX, lambda: "p")
+    journal.ensure_fact(schema.PREFIX, lambda: "p")
     if unsent:
         journal.replace_fact(schema.UNSENT, unsent)
     if attempt:

@@ -169,11 +169,11 @@ def test_messages_under_way_are_sent_again_after_a_snapshot(tmp_path: Path) -> N
         journal.append(entry)
     took = entries.Outcome(message_id=fetched.message_id, reply=fetched.message_id)
     journal.append(entries.Pulled(outcomes=(took,), main=True))
-    checkpoint = snapshot(1, 0, journal.position(), 3).model_copy(update={"under_way": (waits,)})
+    checkpoint = snapshot(1, 0, journal.read_position(), 3).model_copy(update={"under_way": (waits,)})
     journal.compact(checkpoint, b"", {})
-    assert journal.fact("format", lambda: "none") == "3"
+    assert journal.ensure_fact("format", lambda: "none") == "3"
     journal.compact(snapshot(2, 0, 0, 3, start=2), b"", {})
-    assert journal.fact("format", lambda: "none") == "3", "the first one is still there"
+    assert journal.ensure_fact("format", lambda: "none") == "3", "the first one is still there"
     later = entries.Outcome(message_id=waits.message_id, reply=waits.message_id)
     journal.append(entries.Pulled(outcomes=(later,), main=True))
     journal.close()
@@ -193,7 +193,7 @@ def test_a_snapshot_outlives_an_app_that_does_not_send_again(tmp_path: Path) -> 
     journal = database.Journal(tmp_path, FACTS)
     first = pushed("b1", "a", BASEL.node, waits=False)
     journal.append(first)
-    checkpoint = snapshot(1, 0, journal.position(), 2).model_copy(update={"under_way": first.messages})
+    checkpoint = snapshot(1, 0, journal.read_position(), 2).model_copy(update={"under_way": first.messages})
     journal.compact(checkpoint, b"", {})
     journal.close()
     later = database.Journal(tmp_path, FACTS)
@@ -218,11 +218,11 @@ def test_what_an_earlier_start_had_under_way_stays(tmp_path: Path) -> None:
     first = pushed("b1", "a", BASEL.node, waits=False)
     journal.append(first)
     journal.append(reply := received("b1-9", BASEL.node))
-    checkpoint = snapshot(1, 0, journal.position(), 2).model_copy(update={"under_way": first.messages})
+    checkpoint = snapshot(1, 0, journal.read_position(), 2).model_copy(update={"under_way": first.messages})
     journal.compact(checkpoint, b"", {})
-    begins = journal.position()
+    begins = journal.read_position()
     journal.append(pushed("b2", "b", waits=False))
-    journal.compact(snapshot(1, begins, journal.position(), 5, start=2), b"", {})
+    journal.compact(snapshot(1, begins, journal.read_position(), 5, start=2), b"", {})
     journal.close()
     past = replay.Replay(again(tmp_path))
     assert past.push([replay.Call(BASEL.node, "a")], main=True) is not None
@@ -247,7 +247,7 @@ def test_a_snapshot_takes_the_place_of_its_rounds(tmp_path: Path) -> None:
     journal.append(first)
     journal.append(with_array(journal, "b1-7", b"x" * 100_000))
     journal.append(closed(first))
-    until = journal.position()
+    until = journal.read_position()
     assert until == 3
     arriving = journal.segments.allocate(50_000)  # a reply is being received
     arriving.write(0, b"y" * 50_000)
@@ -277,13 +277,13 @@ def test_the_version_before_reads_a_journal_until_its_first_snapshot(tmp_path: P
     snapshot changes the format's number.
     """
     journal = database.Journal(tmp_path, FACTS)
-    assert journal.fact("format", lambda: "none") == "1"
+    assert journal.ensure_fact("format", lambda: "none") == "1"
     journal.append(pushed("b1", "a"))
-    journal.compact(snapshot(1, 0, journal.position(), 2), b"", {})
-    assert journal.fact("format", lambda: "none") == "2"
+    journal.compact(snapshot(1, 0, journal.read_position(), 2), b"", {})
+    assert journal.ensure_fact("format", lambda: "none") == "2"
     journal.append(pushed("b2", "b"))
-    of_another_loop = snapshot(2, 0, journal.position(), 4).model_copy(update={"under_way": ()})
+    of_another_loop = snapshot(2, 0, journal.read_position(), 4).model_copy(update={"under_way": ()})
     journal.compact(of_another_loop, b"", {})
-    assert journal.fact("format", lambda: "none") == "3", "although no client was working"
+    assert journal.ensure_fact("format", lambda: "none") == "3", "although no client was working"
     journal.close()
     assert [entry.entry for entry in again(tmp_path)] == ["Snapshot"]

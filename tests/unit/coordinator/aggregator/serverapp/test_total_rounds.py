@@ -45,7 +45,7 @@ def test_what_comes_after_the_end_changes_nothing(tmp_path: Path) -> None:
     """Nobody plays those rounds; neither the journal nor the status has them."""
     journal, collector = database.Journal(tmp_path, FACTS), progress_collector.Collector()
     counted = total_rounds.Total(3, journal, collector)
-    collector.total(counted.rounds)
+    collector.set_total(counted.rounds)
     counted.raised(4)
     assert collector.report(with_history=True).rounds_total == 4
     assert counted.after(3) == 4

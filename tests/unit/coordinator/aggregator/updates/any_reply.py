@@ -75,15 +75,15 @@ def check(
 ) -> list[Array]:
     """Check a reply as an aggregator does; return the arrays that it hands to the app."""
     verifier = verification.Verifier(checks.Limits(10**8, 1000, structure=training.Structure.ANY))
-    if verifier.header(sent.header, answer.header) is not None:
+    if verifier.check_header(sent.header, answer.header) is not None:
         return []
     reply = incoming.Reply(files)
-    decoder = codec.MessageDecoder(sink_factory=reply.sink)
+    decoder = codec.MessageDecoder(sink_factory=reply.open_sink)
     for chunk in answer.chunks():
         decoder.feed(chunk)
-    if not isinstance(runner.run(verifier.values(sent, answer.header, reply)), events.Accepted):
+    if not isinstance(runner.run(verifier.check_values(sent, answer.header, reply)), events.Accepted):
         return []
-    content = messages.to_flower(answer.header, reply.array_of).content
+    content = messages.to_flower(answer.header, reply.open_array).content
     return [array for record in content.array_records.values() for array in record.values()]
 
 

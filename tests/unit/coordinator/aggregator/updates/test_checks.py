@@ -172,7 +172,7 @@ def test_a_site_may_have_no_examples(kind, none):
     """Its update then has the weight 0, and what it could not compute costs it nothing."""
     metrics = {"num-examples": none, "loss": math.nan}
     assert checks.check_header(kind, {}, {}, metrics, LIMITS) is None
-    assert checks.examples_of(metrics) == 0
+    assert checks.read_examples(metrics) == 0
 
 
 @pytest.mark.parametrize(

@@ -40,7 +40,7 @@ def stored(directory: Path) -> int:
 
 def write(reply: incoming.Reply, length: int) -> None:
     """Let an array come, whole."""
-    reply.sink(an_entry(length))(memoryview(bytes(length)))
+    reply.open_sink(an_entry(length))(memoryview(bytes(length)))
 
 
 @pytest.mark.parametrize("length_of", [lambda _: LENGTH, lambda time: LENGTH + time], ids=["same", "longer"])
@@ -76,7 +76,7 @@ def test_a_transfer_that_begins_again_and_again(tmp_path: Path) -> None:
         client.incoming.chunk(frames.Chunk(0, sent[:-1]))
     client.incoming.chunk(frames.Chunk(len(sent) - 1, sent[-1:]))
     assert client.reply is not None
-    source = client.reply.source_of(digest)
+    source = client.reply.open_source(digest)
     assert not isinstance(source, bytes)
     assert source.read(0, len(source)) == data
     assert stored(tmp_path) == 2 * LENGTH - 1  # the last byte of the first try never came
@@ -96,7 +96,7 @@ def test_a_dropped_reply_takes_nothing_more(tmp_path: Path) -> None:
     client = a_client(segments.Segments(tmp_path), tmp_path)
     for _ in range(2):
         reply = client.arriving()
-        second_sink = reply.sink(an_entry(LENGTH))
+        second_sink = reply.open_sink(an_entry(LENGTH))
         second_sink(memoryview(bytes(1000)))
         client.drop(reply)
         second_sink(memoryview(bytes(1000)))

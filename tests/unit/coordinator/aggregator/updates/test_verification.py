@@ -45,14 +45,14 @@ def checked(tmp_path: Path) -> Callable[..., Any]:
         outgoing = messages.to_wire(message, "m-1")
         answer = messages.to_wire(Message(back, reply_to=message), "m-1.reply")
         verifier = verifier or verification.Verifier(limits)
-        refused = verifier.header(outgoing.header, answer.header)
+        refused = verifier.check_header(outgoing.header, answer.header)
         if refused is not None:
             return refused
         spool = incoming.Reply(segments.Segments(tmp_path))
         decoder = codec.MessageDecoder(sink_factory=spool.sink)
         for chunk in answer.chunks(chunk_bytes=100_000):
             decoder.feed(chunk)
-        return await verifier.values(outgoing, answer.header, spool)
+        return await verifier.check_values(outgoing, answer.header, spool)
 
     return check
 
@@ -197,8 +197,8 @@ def test_metrics_of_a_header_are_its_numbers() -> None:
     """By key; a config's are no metrics."""
     content = RecordDict({"m": MetricRecord({"a": 1, "b": 2.5}), "c": ConfigRecord({"d": 4})})
     header = messages.to_wire(Message(content, 5, "train"), "m").header
-    assert verification.metrics_of(header) == {"a": 1, "b": 2.5}
-    assert verification.metrics_of(pb.MessageHeader()) == {}
+    assert verification.read_metrics(header) == {"a": 1, "b": 2.5}
+    assert verification.read_metrics(pb.MessageHeader()) == {}
 
 
 async def test_long_replies_are_checked_by_few_threads(checked: Callable[..., Any]) -> None:

@@ -30,13 +30,13 @@ def report_error(collector: progress_collector.Collector, site: str, text: str) 
         message=text,
         round=1,
     )
-    collector.cluster(report, scene.NOW)
+    collector.on_cluster_report(report, scene.NOW)
 
 
 def two_sites_fail() -> progress_collector.Collector:
     collector = progress_collector.Collector()
     for site in SITES[:2] * 2:
-        collector.client_log(site, TRACEBACK)
+        collector.on_client_log(site, TRACEBACK)
         report_error(collector, site, "error 2: <class 'KeyError'>:<''age''>")
     return collector
 

@@ -56,9 +56,9 @@ class PlannedTraining:
         for instruction in self.machine.handle(*facts):
             match instruction:
                 case instructions.ReportCluster():
-                    self.progress.cluster(instruction, scene.NOW + self.now)
+                    self.progress.on_cluster_report(instruction, scene.NOW + self.now)
                 case instructions.ReportRound():
-                    self.progress.round(instruction, scene.NOW + self.now)
+                    self.progress.on_round_report(instruction, scene.NOW + self.now)
                 case instructions.FailTraining(_, message):
                     self.failed = message
 
@@ -196,7 +196,7 @@ def test_who_closes_while_the_next_aggregator_comes_to_its_round_is_needed() -> 
     training.reports = dict.fromkeys("abc", READY)
     assert training.reconcile() is desired.Stage.STARTING
     training.begin(resumes_in=3)
-    training.progress.resumed(3, scene.NOW + training.now)
+    training.progress.resume_round(3, scene.NOW + training.now)
     assert training.reconcile() is desired.Stage.RUNNING
     assert training.report(b=CLOSED) is desired.Stage.WAITING
 
