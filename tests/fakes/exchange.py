@@ -210,8 +210,8 @@ class RecordingJournal(database.Journal):
 
     wait_count = 0
 
-    def when_durable(self, call: Callable[[], object]) -> None:
-        super().when_durable(call)
+    def call_when_durable(self, call: Callable[[], object]) -> None:
+        super().call_when_durable(call)
         self.wait_count += 1
 
 

@@ -153,8 +153,8 @@ class Frames(progress_collector.Collector):
         super().__init__()
         self.lengths: dict[str, list[int]] = {"sent": [], "received": []}
 
-    def transferred(self, cluster: str, *, sent: int = 0, received: int = 0) -> None:
-        super().transferred(cluster, sent=sent, received=received)
+    def count_bytes(self, cluster: str, *, sent: int = 0, received: int = 0) -> None:
+        super().count_bytes(cluster, sent=sent, received=received)
         for way, length in (("sent", sent), ("received", received)):
             if length:
                 self.lengths[way].append(length)

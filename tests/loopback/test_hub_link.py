@@ -70,7 +70,7 @@ async def test_reports_go_up_and_directives_down(scene: Scene) -> None:
     link = scene.link()
     running = asyncio.create_task(link.run())
     assert await scene.hub.exchange_address == "127.0.0.1:1"
-    scene.told.transferred("zurich", sent=5)
+    scene.told.count_bytes("zurich", sent=5)
     link.changed()
     await scene.hub.until(lambda report: report.bytes_sent == 5)
     scene.hub.expect(["zurich"])
@@ -85,10 +85,10 @@ async def test_a_cut_link_is_dialled_again_and_tells_everything_again(scene: Sce
     """Metrics whose report may have been lost come with the first report of the next link."""
     link = scene.link()
     running = asyncio.create_task(link.run())
-    scene.told.measured(1, "Train", {"loss": 1.0})
+    scene.told.record_metrics(1, "Train", {"loss": 1.0})
     await scene.hub.until(lambda report: len(report.metrics) == 1)
     scene.proxy.cut()
-    scene.told.measured(2, "Train", {"loss": 0.5})
+    scene.told.record_metrics(2, "Train", {"loss": 0.5})
     link.changed()
     await scene.hub.until(lambda report: [m.round for m in report.metrics] == [1, 2])
     scene.proxy.cut()
@@ -145,14 +145,14 @@ async def test_a_denial_that_no_retry_heals_ends_the_run(scene: Scene) -> None:
 async def test_a_long_training_of_many_clusters_tells_its_end(scene: Scene) -> None:
     """20,000 rounds, a thousand long tracebacks and an exception of 10 MB fit into messages of gRPC."""
     for number in range(1, 20_001):
-        scene.told.measured(number, "Train", {f"{name}-{'ü' * 100}": float(name) for name in range(5)})
+        scene.told.record_metrics(number, "Train", {f"{name}-{'ü' * 100}": float(name) for name in range(5)})
     for number in range(1000):
         why = reasons.ClusterReason.CLIENT_APP_FAILED
         failed = instructions.ReportCluster(
             number, f"edge-{number}", reasons.ClusterState.FAILED, why, "ü" * 5000
         )
-        scene.told.cluster(failed, 1.0)
-        scene.told.client_log(f"edge-{number}", ["ü" * 5000] * 30)
+        scene.told.on_cluster_report(failed, 1.0)
+        scene.told.on_client_log(f"edge-{number}", ["ü" * 5000] * 30)
     link = scene.link()
     message, tail = "ü" * 5_000_000, ["x" * 10**7]
     link.finish(pb.TrainingFinished(reason="ServerAppFailed", message=message, log_tail=tail))

@@ -1,3 +1,3 @@
-"""The gRPC streams with the training's clients. `servicer` reads frames, and `client_sessions`
-writes them.
+"""The gRPC streams with the training's clients. `server` listens, `servicer` reads frames, and
+`client_sessions` writes them.
 """

@@ -184,7 +184,8 @@ class Exchange(pb_grpc.ExchangeServicer):
         failpoints.reach("aggregator.hello-heard")
         await self._driver.admission.wait_until_admitted(self._node_of(identity.cluster))
         client = self._ensure_client(identity.cluster)
-        # Handle the events of a reply that an earlier process has received in part, before the hello counts.
+        # A reply that an earlier process has received in part marks its message as delivered. Handle it
+        # before the hello, which may say that a restarted client needs that message again.
         self._feed(client, list)
         session = client_sessions.Session(
             client,

@@ -12,7 +12,7 @@ Bytes are flushed to the disk (fsync):
 Everything else is written without waiting. A killed process loses nothing that it wrote, flushed or not.
 
 When the disk is full, new entries stay in memory and are not reported as durable (`wait_for_space`). When the
-disk fails, the process ends (`set_failure_handler`), because the state of pages after a failed flush is unknown. The
+disk fails, the process ends (`set_failure_handler`), because a failed flush leaves unknown pages. The
 next process reads what is on the disk and resumes from there.
 """
 

@@ -28,7 +28,7 @@ class LockHeldError(Exception):
 
 
 def hold(directory: Path) -> int:
-    """Lock a journal for this process. Return a descriptor; closing it releases the lock. Raises: LockHeldError,
+    """Lock a journal for this process. Closing the returned descriptor unlocks it. Raises: LockHeldError,
     OSError.
     """
     descriptor = os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)

@@ -6,6 +6,7 @@ Entries of an unknown kind are listed without details.
 from __future__ import annotations
 
 import datetime as dt
+import enum
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -19,6 +20,22 @@ _NOT_RESUMED = (
     "The training cannot resume. Restore the journal from a backup, or create the training again, "
     "with spec.model.from to start from a stored model."
 )
+
+
+class Outcome(enum.Enum):
+    """How far a message is. CAME: its reply has arrived. GIVEN: the app has got that reply."""
+
+    WAITING = "Waiting"
+    CAME = "Came"
+    GIVEN = "Given"
+    ERROR = "Error"
+    MISSING = "Missing"
+
+
+class Verdict(enum.Enum):
+    ACCEPTED = "Accepted"
+    REFUSED = "Refused"
+    FAILED = "Failed"
 
 
 def document(directory: Path, *, arrays: bool) -> dict[str, Any]:
@@ -70,22 +87,22 @@ def timeline(journal: reader.Contents) -> list[dict[str, Any]]:
                 messages.update((message["id"], message) for message in batch["messages"])
             case entries.Received() as received:
                 if (message := messages.get(received.message_id)) is not None:
-                    _reply(message, line, received, late=message["outcome"] != "Waiting")
+                    _reply(message, line, received, late=message["outcome"] != Outcome.WAITING.value)
             case entries.Closed() as closed:
                 for outcome in closed.outcomes:
                     _settle(messages, outcome)
                 if (closed_batch := batches.get(closed.batch_id)) is not None:
                     closed_batch["closed"] = line.number
                     for message in closed_batch["messages"]:
-                        if message["outcome"] == "Waiting":
-                            message["outcome"] = "Missing"
+                        if message["outcome"] == Outcome.WAITING.value:
+                            message["outcome"] = Outcome.MISSING.value
             case entries.Pulled() as pulled:
                 for outcome in pulled.outcomes:
                     _settle(messages, outcome)
             case entries.Dropped(message_id=message_id):
                 message = messages.get(message_id)
-                if message is not None and message["verdict"] == "Failed":  # it is sent again
-                    message.update(outcome="Waiting", verdict="", detail="")
+                if message is not None and message["verdict"] == Verdict.FAILED.value:  # sent again
+                    message.update(outcome=Outcome.WAITING.value, verdict="", detail="")
                 elif message is not None:
                     message["detail"] = (
                         "the late reply was dropped: its cluster had left, or late ones count no more"
@@ -121,7 +138,7 @@ def _batch(line: reader.Line, pushed: entries.Pushed, names: Mapping[int, str]) 
             {
                 "id": message.message_id,
                 "cluster": names.get(message.node, f"{message.node:x}"),
-                "outcome": "Waiting",
+                "outcome": Outcome.WAITING.value,
                 "verdict": "",
                 "late": False,
                 "examples": None,
@@ -138,13 +155,13 @@ def _reply(message: dict[str, Any], line: reader.Line, received: entries.Receive
     message["late"] = late
     match received.verdict:
         case entries.AcceptedReply(examples=examples):
-            message["verdict"], message["examples"] = "Accepted", examples
+            message["verdict"], message["examples"] = Verdict.ACCEPTED.value, examples
         case entries.RefusedReply(reason=reason, message=text):
-            message["verdict"], message["detail"] = "Refused", f"{reason}: {text}"
+            message["verdict"], message["detail"] = Verdict.REFUSED.value, f"{reason}: {text}"
         case entries.FailedReply(reason=reason):
-            message["verdict"], message["detail"] = "Failed", reason
+            message["verdict"], message["detail"] = Verdict.FAILED.value, reason
     if not late:
-        message["outcome"] = "Came"
+        message["outcome"] = Outcome.CAME.value
 
 
 def _settle(messages: Mapping[str, dict[str, Any]], outcome: entries.Outcome) -> None:
@@ -153,12 +170,15 @@ def _settle(messages: Mapping[str, dict[str, Any]], outcome: entries.Outcome) ->
     if message is None:
         return
     if not outcome.reply:
-        message["outcome"] = "Error"
+        message["outcome"] = Outcome.ERROR.value
         message["detail"] = message["detail"] or outcome.reason
     elif outcome.reply == outcome.message_id:
-        message["outcome"] = "Given"
+        message["outcome"] = Outcome.GIVEN.value
     else:
-        message["outcome"], message["detail"] = "Given", f"the late reply to {outcome.reply} was used"
+        message["outcome"], message["detail"] = (
+            Outcome.GIVEN.value,
+            f"the late reply to {outcome.reply} was used",
+        )
 
 
 def _bytes_of(line: reader.Line) -> int:

@@ -43,8 +43,8 @@ def aggregator(place: Path, **fields: Any) -> app.Aggregator:
 def test_bytes_are_counted_on_from_those_of_earlier_ones(tmp_path: Path) -> None:
     """Totals and each cluster's; what it moves itself is added."""
     moves = aggregator(tmp_path, transferred={"zurich": (10, 20)})._progress
-    moves.transferred("zurich", received=5)
-    moves.transferred("geneva", sent=1)
+    moves.count_bytes("zurich", received=5)
+    moves.count_bytes("geneva", sent=1)
     report = moves.report()
     assert (report.bytes_sent, report.bytes_received) == (11, 25)
     traffic = {

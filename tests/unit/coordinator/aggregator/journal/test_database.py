@@ -32,7 +32,7 @@ def test_what_was_written_is_found_in_order(tmp_path: Path) -> None:
     opened.close()
     later = database.Journal(tmp_path, FACTS)
     assert [entry for entry, _ in later.recovered] == appended
-    assert [later.attachment(number) for _, number in later.recovered] == [b"", b"", b"attached", b""]
+    assert [later.read_attachment(number) for _, number in later.recovered] == [b"", b"", b"attached", b""]
     later.append(nodes())
     later.close()
     assert again(tmp_path) == [*appended, nodes()]
@@ -48,7 +48,7 @@ def test_what_replies_have_attached_stays_on_the_disk(tmp_path: Path) -> None:
     opened.close()
     tracemalloc.start()
     later = database.Journal(tmp_path, FACTS)
-    assert {later.attachment(number) for _, number in later.recovered} == {attached}
+    assert {later.read_attachment(number) for _, number in later.recovered} == {attached}
     _, peak = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     later.close()
@@ -69,15 +69,15 @@ def test_those_who_wait_are_called_when_it_is_durable(tmp_path: Path) -> None:
     """At once if nothing is left to write, else after it was; each is called once."""
     opened = database.Journal(tmp_path, FACTS)
     called: list[int] = []
-    opened.when_durable(lambda: called.append(1))
+    opened.call_when_durable(lambda: called.append(1))
     assert called == [1]
     opened.append(nodes())
     flushed = threading.Event()
-    opened.when_durable(flushed.set)
+    opened.call_when_durable(flushed.set)
     assert flushed.wait()
     assert again(tmp_path) == [nodes()]
     opened.close()
-    opened.when_durable(lambda: called.append(2))
+    opened.call_when_durable(lambda: called.append(2))
     assert called == [1]
 
 
@@ -231,14 +231,14 @@ def test_after_a_cut_the_rest_is_forgotten(tmp_path: Path) -> None:
 def test_values_are_made_once(tmp_path: Path) -> None:
     """An example is the prefix of message ids. The value stays until it is replaced."""
     opened = database.Journal(tmp_path, FACTS)
-    assert opened.fact("prefix", lambda: "one") == "one"
+    assert opened.ensure_fact("prefix", lambda: "one") == "one"
     opened.close()
     later = database.Journal(tmp_path, FACTS)
-    assert later.fact("prefix", lambda: "two") == "one"
+    assert later.ensure_fact("prefix", lambda: "two") == "one"
     assert later.replace_fact("prefix", "three") == "three"
     later.close()
     last = database.Journal(tmp_path, FACTS)
-    assert last.fact("prefix", lambda: "four") == "three"
+    assert last.ensure_fact("prefix", lambda: "four") == "three"
     last.close()
 
 
@@ -265,7 +265,7 @@ def test_a_journal_that_cannot_be_written_says_so_from_then_on(
     broken_disk()
     opened.append(nodes(), b"x" * 1_000_000)
     callbacks: list[int] = []
-    opened.when_durable(lambda: callbacks.append(1))
+    opened.call_when_durable(lambda: callbacks.append(1))
     for _ in range(2):
         with pytest.raises(errors.JournalUnusableError, match="cannot be written"):
             opened.commit()
@@ -278,10 +278,10 @@ def test_a_journal_that_breaks_says_so_at_once(tmp_path: Path, broken_disk: Call
     that is never written.
     """
     opened, messages = database.Journal(tmp_path, FACTS), queue.Queue[str]()
-    opened.when_broken(messages.put)
+    opened.set_failure_handler(messages.put)
     broken_disk()
     opened.append(nodes())
-    opened.when_durable(lambda: messages.put("durable"))
+    opened.call_when_durable(lambda: messages.put("durable"))
     assert "cannot be written" in messages.get(timeout=20)
     opened.close()
     assert messages.empty()
@@ -298,7 +298,7 @@ def test_arrays_that_the_disk_does_not_give_are_told_of(
         raise OSError(errno.EIO, os.strerror(errno.EIO))
 
     opened, messages = database.Journal(tmp_path, FACTS), queue.Queue[str]()
-    opened.when_broken(messages.put)
+    opened.set_failure_handler(messages.put)
     region = opened.segments.allocate(100)
     monkeypatch.setattr(os, "pread", broken)
     with pytest.raises(OSError, match="Input/output error"):

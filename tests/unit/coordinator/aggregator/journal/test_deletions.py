@@ -141,7 +141,7 @@ def test_a_power_failure_does_not_make_removed_entries_look_lost(
     disk = power.Disk(tmp_path)
     disk.intercept_syncs(monkeypatch)
     with contextlib.closing(database.Journal(disk.root / "journal", FACTS)) as first:
-        first.fact(schema.PREFIX, lambda: "ab12")
+        first.ensure_fact(schema.PREFIX, lambda: "ab12")
         first.append(nodes())
         first.append(nodes())
     for path in (

@@ -54,7 +54,7 @@ def test_what_found_no_room_is_written_when_there_is_some(disk: disks.Disk) -> N
     disk.fill()
     durable, committed = threading.Event(), threading.Event()
     opened.append(pushed("b1", "a"), bytes(50_000))
-    opened.when_durable(durable.set)
+    opened.call_when_durable(durable.set)
     sentence = listener.until(missing=True)
     for words in (str(disk.path / "journal"), "has no room for 50", "make the volume larger", "by itself"):
         assert words in sentence
@@ -85,7 +85,7 @@ def test_a_disk_that_fills_again_and_again(disk: disks.Disk) -> None:
     for number in range(3):
         disk.fill()
         opened.append(pushed(f"b{number}", "a"), bytes(50_000))
-        opened.when_durable(lambda: None)
+        opened.call_when_durable(lambda: None)
         listener.until(missing=True)
         disk.make_room()
         listener.until(missing=False)
@@ -190,7 +190,7 @@ def test_a_snapshot_whose_arrays_cannot_be_synced_takes_none(
 
 def with_snapshot(opened: database.Journal) -> entries.Snapshot:
     """Take a snapshot of all entries, with an array in a separate segment."""
-    until = opened.position()
+    until = opened.read_position()
     (region,) = opened.segments.allocate_apart([300_000])
     data = b"z" * 300_000
     region.write(0, data)
@@ -238,7 +238,7 @@ def test_a_disk_that_fails_is_not_waited_for(tmp_path: Path, monkeypatch: pytest
 
     callbacks: list[int] = []
     monkeypatch.setattr("os.fdatasync", fails)
-    opened.when_durable(lambda: callbacks.append(1))
+    opened.call_when_durable(lambda: callbacks.append(1))
     for _ in range(2):
         with pytest.raises(errors.JournalUnusableError, match="cannot be written"):
             opened.commit()

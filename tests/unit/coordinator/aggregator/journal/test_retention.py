@@ -262,12 +262,12 @@ def test_a_snapshot_takes_the_place_of_its_rounds(tmp_path: Path) -> None:
     assert len(sizes) == 2, "that of the reply on its way, and the snapshot's"
     journal.close()
     later = database.Journal(tmp_path, FACTS)
-    assert [(entry.entry, later.attachment(number)) for entry, number in later.recovered] == [
+    assert [(entry.entry, later.read_attachment(number)) for entry, number in later.recovered] == [
         ("Snapshot", b"state"),
         ("Pushed", b""),
     ]
     assert later.recovered[0][0] == checkpoint.model_copy(update={"calls": 1})
-    assert later.number_of(0) == 3, "the number of the last entry that it stands for"
+    assert later.get_number(0) == 3, "the number of the last entry that it stands for"
     assert len(list((tmp_path / schema.ARRAYS).iterdir())) == 1, "that reply is no longer needed"
     later.close()
 

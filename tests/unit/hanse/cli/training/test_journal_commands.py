@@ -54,7 +54,7 @@ def test_show_tells_what_happened(tmp_path: Path) -> None:
 def test_show_tells_what_an_app_did_otherwise(tmp_path: Path) -> None:
     """The first call that was not repeated after a restart."""
     opened = database.Journal(tmp_path, FACTS)
-    opened.fact(schema.DIVERGED, lambda: "After a restart, call 3 differs.")
+    opened.ensure_fact(schema.DIVERGED, lambda: "After a restart, call 3 differs.")
     opened.close()
     assert "After a restart, call 3 differs." in invoke("show", tmp_path).output.splitlines()
 
