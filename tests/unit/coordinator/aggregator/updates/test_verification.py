@@ -49,7 +49,7 @@ def checked(tmp_path: Path) -> Callable[..., Any]:
         if refused is not None:
             return refused
         spool = incoming.Reply(segments.Segments(tmp_path))
-        decoder = codec.MessageDecoder(sink_factory=spool.sink)
+        decoder = codec.MessageDecoder(sink_factory=spool.open_sink)
         for chunk in answer.chunks(chunk_bytes=100_000):
             decoder.feed(chunk)
         return await verifier.check_values(outgoing, answer.header, spool)
