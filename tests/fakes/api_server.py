@@ -72,6 +72,8 @@ class ApiServer:
         """The pods whose logs were read."""
         self.metrics: dict[str, str] = {}
         """What pods answer to `GET /metrics`, by NAME:PORT."""
+        self.history: list[tuple[int, tuple[str, str, Object]]] | None = None
+        """If a test sets a list, a watch also gets the changes since its resourceVersion."""
         self.unknown_fields: set[str] = set()
         """Fields of a container that this version does not have yet; objects with them are refused."""
         self.only_namespace = ""
@@ -190,6 +192,9 @@ class ApiServer:
     async def _watch(self, request: web.Request, plural: str) -> web.StreamResponse:
         queue: asyncio.Queue[tuple[str, str, Object]] = asyncio.Queue()
         self._watches.add(queue)
+        for version, change in self.history or ():
+            if version > int(request.query.get("resourceVersion") or version):
+                queue.put_nowait(change)
         response = web.StreamResponse()
         try:
             await response.prepare(request)
@@ -233,6 +238,8 @@ class ApiServer:
             self._remove(path)
             return web.json_response(existing)
         if isinstance(body, list):
+            if existing and any(step["path"] == "/status" and step["op"] != "test" for step in body):
+                existing = existing | {"status": {}}
             body = {
                 operation["path"].split("/")[1]: operation["value"]
                 for operation in body
@@ -275,6 +282,8 @@ class ApiServer:
                 self._remove(dependent_path)
 
     def _notify_watches(self, plural: str, type_: str, obj: Object) -> None:
+        if self.history is not None:
+            self.history.append((int(self._version()), (plural, type_, copy.deepcopy(obj))))
         for queue in self._watches:
             queue.put_nowait((plural, type_, copy.deepcopy(obj)))
 

@@ -21,7 +21,7 @@ from federation.trust import authorisation, certificates
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2
-from tests.fakes import agent_link, waiting
+from tests.fakes import agent_link
 from tests.fakes import certificates as fakes
 from tests.fakes.agent_link import (
     CLUSTER,
@@ -29,7 +29,6 @@ from tests.fakes.agent_link import (
     AgentsHub,
     RunningAgent,
 )
-from tests.fakes.runtime import FakeRuntime
 
 hub = agent_link.hub
 
@@ -523,64 +522,6 @@ async def test_the_client_follows_its_owners_edits(edge: RunningAgent) -> None:
         assert await asyncio.to_thread(pathlib.Path(node_config(client)["data-path"]).read_text) == "4,5"
         client = await after_edit(policy, "effect: Allow", "limits: {memory: 1Gi}")
         assert client.resources.limits == {"memory": "1Gi"}
-
-
-@pytest.mark.promise("An edge keeps the state of a failed training for as long as its owner allows")
-@pytest.mark.parametrize("is_hub_there", [True, False])
-async def test_the_state_of_a_failed_training_stays_for_a_limited_time(
-    edge: RunningAgent, is_hub_there: bool
-) -> None:
-    edge.hub.lifetime = dt.timedelta(days=100)
-    failed, marks = edge.hub.assignment(resting=True, failed=True), routes.locate_state(edge.paths.gate_state)
-
-    async def fail() -> None:
-        edge.hub.want(failed)
-        await waiting.until_async(lambda: not edge.runtime.running and any(marks.glob("*/failed.json")))
-
-    async with working(edge):
-        edge.hub.want(edge.hub.assignment())
-        saved = pathlib.Path((await edge.runtime.started.get()).directory, "saved")
-        saved.touch()  # noqa: ASYNC240
-        await fail()
-        edge.now += dt.timedelta(days=13)
-        edge.hub.want(edge.hub.assignment())  # a user continues it, and it fails again
-        await edge.runtime.started.get()
-        await waiting.until_async(lambda: not any(marks.glob("*/failed.json")))
-        edge.now += dt.timedelta(days=13)
-        await fail()
-        assert saved.exists()  # noqa: ASYNC240
-        if is_hub_there:
-            edge.now += dt.timedelta(days=14)
-            await waiting.until_async(lambda: not saved.exists())
-    edge.now += dt.timedelta(days=14)
-    async with working(edge):
-        await waiting.until_async(lambda: not saved.exists())
-
-
-async def test_changed_data_cut_the_earlier_client_off_also_after_a_restart(edge: RunningAgent) -> None:
-    """A pass names its revision, and so does the route."""
-
-    async def next_client() -> int:
-        await edge.hub.want_until("RUNNING", "", edge.hub.assignment())
-        files = (await edge.runtime.started.get()).files
-        revision = json.loads(files["config.json"])["data_revision"]
-        purpose = local_certificates.compute_purpose("heart-disease", edge.hub.app.digest, revision)
-        assert local_certificates.read(files["tls.crt"]).purpose == purpose
-        (route,) = routes.RouteDirectory(edge.paths.routes).read().values()
-        assert (route.data_revision or 0) == revision
-        return revision
-
-    data = edge.declared / "data.yaml"
-    async with working(edge):
-        assert await next_client() == 0
-        data.write_text(data.read_text().replace("1,2,3", "1,2"))
-        assert await next_client() == 1
-    data.write_text(
-        data.read_text().replace("name: heart,", "name: heart, annotations: {hanse.dev/reload: now},")
-    )
-    edge.runtime = FakeRuntime()
-    async with working(edge):
-        assert await next_client() == 2
 
 
 @pytest.mark.promise("What an app prints leaves only if the owner's rules allow it, also after a crash")

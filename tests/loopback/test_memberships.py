@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.operator.controllers import controller
+from coordinator.operator.controllers import cluster_reconciler
 from coordinator.operator.sessions import duplicates
 from edge_agent.agent import config, hub_link, membership
 from edge_agent.agent.clients import client_workloads
@@ -96,7 +96,7 @@ class Edge:
 async def hub(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[running_hub.LocalHub]:
     monkeypatch.setattr(hub_link, "PREDECESSOR_DELAY_SECONDS", 0.05)
     monkeypatch.setattr(hub_link, "DUPLICATE_DELAY_SECONDS", 0.05)
-    monkeypatch.setattr(controller, "RECREATION_SECONDS", 0.0)
+    monkeypatch.setattr(cluster_reconciler, "RECREATION_SECONDS", 0.0)
     async with running_hub.running(running_hub.LocalHub(tmp_path, heartbeat_interval_seconds=2)) as started:
         yield started
 

@@ -30,6 +30,8 @@ if TYPE_CHECKING:  # a simulation does not need the Kubernetes client
     from edge_agent.agent.owner import owner_apps
     from edge_agent.agent.serving import model_servers
 
+POLL_SECONDS = 1.0
+
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ExistingClient:
@@ -94,10 +96,13 @@ class Backend(abc.ABC):
     is_simulated = False
     """Whether the user of the hub also owns the data."""
     has_audit_log = True
-    poll_seconds = 1.0
-    """How often the agent reads the owner's files and the clients' logs, and checks schedules."""
     gate_storage_problem = ""
     """Why the gate's state does not outlive the agent, as a sentence; empty if it does."""
+
+    @functools.cached_property
+    def poll_seconds(self) -> float:
+        """How often the agent reads the owner's files and the clients' logs, and checks schedules."""
+        return POLL_SECONDS
 
     @functools.cached_property
     def witnessed_budgets(self) -> dict[str, float]:

@@ -1,0 +1,164 @@
+"""A client's whole program, started as the agent describes it, beside a real aggregator."""
+
+import contextlib
+import dataclasses
+import pathlib
+import random
+import subprocess
+import sys
+from collections.abc import Iterator
+
+import numpy as np
+import pytest
+from flwr.app import ArrayRecord, ConfigRecord, Message, RecordDict
+from flwr.common import FitIns, ndarrays_to_parameters
+from flwr.compat.common import recorddict_compat
+
+from edge_agent.agent.clients import client_workloads
+from edge_agent.client import config
+from edge_agent.policy import decision
+from federation.wire import assignments
+from tests.fakes import exchange as fakes
+from tests.fakes import waiting
+
+federation = fakes.federation
+
+ASSIGNMENT = assignments.Assignment(
+    "u", fakes.NAMESPACE, fakes.NAME, "heart", f"sha256:{'5c' * 32}", run_config='{"step": 2}'
+)
+PROJECT = """
+[project]
+name = "job"
+version = "1"
+[tool.flwr.app.config]
+step = 1
+"""
+COMPONENTS = '[tool.flwr.app.components]\nserverapp = "job:app"\nclientapp = "job:app"'
+APP = """
+import pathlib, random, threading
+import numpy as np
+from flwr.app import ArrayRecord, ConfigRecord, Message, RecordDict
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+random.seed(7)
+
+@app.train()
+@app.evaluate()
+def answer(message, context):
+    if message.content["config"].get("hangs"):
+        pathlib.Path("hangs").touch()
+        threading.Event().wait()
+    before = context.state["sum"]["0"].numpy() if "sum" in context.state else 0
+    total = before + message.content["arrays"]["0"].numpy() * context.run_config["step"]
+    context.state["sum"] = ArrayRecord([total])
+    pathlib.Path("notes.txt").write_text(context.node_config["rows"])
+    seen = ConfigRecord({"draw": random.random(), "node": str(context.node_id)})
+    return Message(RecordDict({"arrays": ArrayRecord([total]), "seen": seen}), reply_to=message)
+"""
+SCRIPTS = '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"'
+SCRIPT = """
+import flwr as fl
+
+class Client(fl.client.NumPyClient):
+    def __init__(self):
+        self.rows = open({path!r}).read()
+
+    def fit(self, parameters, config):
+        self.rows = self.rows[1:] + self.rows[0]
+        return parameters, 1, {{"rows": self.rows}}
+
+fl.client.start_client(server_address="127.0.0.1:9", client=Client().to_client())
+"""
+
+
+class Edge:
+    def __init__(self, federation: fakes.Federation, entry_points: str, code: str) -> None:
+        self.federation, self.results = federation, federation.directory / "results"
+        self.paths = client_workloads.AgentPaths(federation.directory / "edge")
+        (app := self.paths.bundle(ASSIGNMENT.app_digest)).mkdir(parents=True)
+        (app / "pyproject.toml").write_text(PROJECT + entry_points)
+        (app / "job.py").write_text(code)
+        federation.expect("zurich")
+
+    @contextlib.contextmanager
+    def client(self, data_revision: int = 0, **changes: object) -> Iterator[subprocess.Popen]:
+        """Run a client, and kill it after the block."""
+        certificate = self.federation.credentials_of(fakes.identity("zurich")).path
+        workload = client_workloads.build_process(
+            dataclasses.replace(ASSIGNMENT, **changes),
+            decision.Allowed("rule", data_revision=data_revision),
+            cluster="zurich",
+            paths=self.paths,
+            node_config={"rows": "Ada"},
+            results=self.results,
+            state_key=b"k" * 32,
+            upstream=client_workloads.Upstream(self.federation.address, fakes.SERVER_NAME, {}, certificate),
+            python=sys.executable,
+            log_level="INFO",
+        )
+        workload.directory.mkdir(parents=True, exist_ok=True)
+        for name, content in workload.files.items():
+            (workload.directory / name).write_bytes(content)
+        with subprocess.Popen(workload.argv, cwd=workload.directory) as process:
+            try:
+                self.federation.started()
+                yield process
+            finally:
+                process.kill()
+
+    def ask(self, content: RecordDict, message_type: str = "train") -> Message:
+        (reply,) = self.federation.grid.send_and_receive(
+            [Message(content, fakes.node("zurich"), message_type)]
+        )
+        return reply
+
+
+def model(**settings: bool) -> RecordDict:
+    return RecordDict({"arrays": ArrayRecord([np.ones(300_000)]), "config": ConfigRecord(settings)})
+
+
+def test_an_apps_state_and_generators_survive_a_hang_and_a_reload(federation: fakes.Federation) -> None:
+    edge, generator = Edge(federation, COMPONENTS, APP), random.Random(7)
+    state = edge.paths.client(ASSIGNMENT) / "state"
+
+    def expect(total: int, message_type: str) -> None:
+        content = edge.ask(model(), message_type).content
+        assert set(content["arrays"]["0"].numpy()) == {total}
+        assert dict(content["seen"]) == {"draw": generator.random(), "node": str(fakes.node("zurich"))}
+
+    with edge.client() as process:
+        expect(2, "train")
+        expect(4, "train")
+        (message_id,) = federation.grid.push_messages(
+            [Message(model(hangs=True), fakes.node("zurich"), "train")]
+        )
+        waiting.until((state / "app/hangs").exists)
+        session = federation.driver.sessions[fakes.node("zurich")]
+        federation.on_loop(lambda: session.withdraw(message_id, 0.01))
+        assert process.wait() == config.HUNG
+    results = edge.results / ASSIGNMENT.training
+    assert (results / "files/notes.txt").read_text() == "Ada"
+    with np.load(results / "state/sum.npz") as arrays:
+        assert set(arrays["0"]) == {4}
+    assert not any(np.full(8, 4.0).tobytes() in path.read_bytes() for path in (state / "kept").iterdir())
+
+    with edge.client(data_revision=1, evaluates=assignments.EvaluatedModel("risk", "study", "1")):
+        expect(6, "evaluate")
+        assert "only the evaluation" in edge.ask(model()).error.reason
+        waiting.until(lambda: not any(state.glob("kept/reply-*")))
+
+
+@pytest.mark.promise("What Hanse has saved of a script brings no rows back after a reload")
+def test_a_scripts_variables_survive_a_crash_but_not_a_reload(
+    federation: fakes.Federation, tmp_path: pathlib.Path
+) -> None:
+    edge = Edge(federation, SCRIPTS, SCRIPT.format(path=str(tmp_path / "rows")))
+    for revision, rows, expected in ((0, "abcx", "bcxa"), (0, "abcx", "cxab"), (1, "abc", "bca")):
+        (tmp_path / "rows").write_text(rows)
+        request = recorddict_compat.fitins_to_recorddict(
+            FitIns(ndarrays_to_parameters([np.ones(1)]), {}), True
+        )
+        with edge.client(revision):
+            assert edge.ask(request).content["fitres.metrics"]["rows"] == expected
+    assert not federation.progress.is_exact
