@@ -104,7 +104,7 @@ def _advance(earlier: Revision | None, offer: offers.Offer) -> Revision:
         place=_digest(place), reload=offer.reload, content=files or offer.content, checksum=offer.checksum
     )
     if earlier is None:
-        return Revision(number=0, digest=digest, data=data)
+        return Revision(digest=digest, data=data)
     has_changed = digest != earlier.digest if earlier.data is None else data.differs_from(earlier.data)
     if has_changed:
         return Revision(number=earlier.number + 1, digest=digest, data=data)

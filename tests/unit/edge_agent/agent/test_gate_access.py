@@ -154,7 +154,11 @@ def test_the_same_data_applied_again_are_no_revision(gate: gate_access.GateAcces
     assert follow() == first, "its annotation is gone, and the agent has not seen its volume yet"
     assert follow(reload="monday", content="1") == first
     assert follow(content="2", checksum="a", directory=pathlib.Path("fetched again")) == first
-    assert follow(content="2", checksum="b", directory=pathlib.Path("fetched again"))[0] == 1
+    assert follow(directory=pathlib.Path("fetched again")) == first
+    second = follow(content="3")
+    assert second[0] == 1 and len({first[1], second[1], ""}) == 3
+    assert follow() == follow(content="3", checksum="c") == second
+    assert follow(content="3", checksum="d")[0] == 2
 
 
 @pytest.mark.parametrize(("content", "number"), [("1", 4), ("2", 5)])

@@ -324,3 +324,4 @@ def test_no_output_leaves_beside_another_protection() -> None:
     assert not decide({"appOutput": "Allow"}, {"limits": {"rounds": 1}}).sends_output
     masks = {"secureAggregation": "Required"}
     assert not decide({"appOutput": "Allow"} | SERVE, privacy=masks, **EVALUATION).sends_output
+    assert not decide({"appOutput": "Allow"}, privacy={"differentialPrivacy": {}}).sends_output

@@ -118,6 +118,7 @@ def test_an_assignment_needs_no_address_and_no_packages_and_a_note_no_run_config
 
 def test_a_field_without_a_check_is_impossible() -> None:
     extended = dataclasses.make_dataclass("Extended", [("colour", str | None)])
+    assert assignment_fields.read_declarations(assignments.Assignment) == assignments.DECLARATIONS
     with pytest.raises(TypeError, match="colour has no check"):
         assignment_fields.read_declarations(extended)
 

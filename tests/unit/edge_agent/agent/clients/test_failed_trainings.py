@@ -30,3 +30,13 @@ def test_a_damaged_mark_deletes_nothing_and_is_written_again(tmp_path: pathlib.P
         assert failed_trainings.list_failed_before(tmp_path, FRIDAY) == []
     failed_trainings.mark(tmp_path, [FAILED], TUESDAY)
     assert failed_trainings.list_failed_before(tmp_path, FRIDAY) == [FAILED]
+
+
+def test_a_state_expires_once_for_each_failure(tmp_path: pathlib.Path) -> None:
+    retention = failed_trainings.Retention(tmp_path, kept_state_days=4)
+    for _ in range(2):
+        outcomes = [retention.collect_expired([FAILED], day) for day in (MONDAY, TUESDAY, FRIDAY)]
+        assert outcomes == [[], [], [FAILED]]
+        next(tmp_path.glob("**/failed.json")).unlink()  # the agent discards it with the state
+        assert retention.collect_expired([FAILED], FRIDAY) == list(tmp_path.glob("**/failed.json")) == []
+        assert retention.collect_expired([RUNNING], FRIDAY) == []
