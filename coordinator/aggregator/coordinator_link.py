@@ -22,7 +22,7 @@ from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.recording import rounds_file
 from federation.system import version
 from federation.telemetry import logs
-from federation.trust import calls, credentials, directory, following, keys
+from federation.trust import calls, connection_errors, credentials, directory, following, keys
 from federation.wire import addresses, denials, keepalive, protocol, texts
 from federation.wire import hanse_pb2 as pb
 
@@ -152,7 +152,10 @@ class CoordinatorLink:
         self._position = None
         tasks: set[asyncio.Task[None]] = set()
         try:
-            await calls.admitted(call)
+            with connection_errors.report_failures(
+                channel, lambda why: log.warning("hub not reached", error=why)
+            ):
+                await calls.admitted(call)
             self._follower.announce("")
             self._hello.bundle_sha256 = self._reported_bundle = self._follower.held
             await call.write(pb.AggregatorMessage(hello=self._hello))

@@ -16,7 +16,7 @@ from typing import Any
 import kopf
 
 from federation.api import meta
-from federation.kube import connection
+from federation.kube import client, connection
 
 
 @kopf.on.event(meta.GROUP, meta.VERSION, "federatedtrainings")
@@ -35,20 +35,17 @@ async def on_edge_cluster(event: Any, memo: Any, **_: Any) -> None:
 async def configure(settings: kopf.OperatorSettings, **_: Any) -> None:
     settings.posting.enabled = False
     settings.scanning.disabled = True
+    settings.networking.request_timeout = connection.REQUEST_SECONDS
+    settings.networking.connect_timeout = client.CONNECT_SECONDS
+    settings.watching.server_timeout = int(max(client.WATCH_SECONDS))
     settings.process.ultimate_exiting_timeout = None  # after a failure, kopf would kill the process
 
 
 @kopf.on.login()
-async def login(memo: Any, **_: Any) -> kopf.ConnectionInfo:
+async def login(memo: Any, **_: Any) -> kopf.AiohttpSession:
     """Give kopf its credentials. It asks again after a denial, when kubelet has replaced the token."""
-    access = await connection.access(memo.kubeconfig)
-    return kopf.ConnectionInfo(
-        server=access.server,
-        ca_path=access.ca_file,
-        certificate_path=access.certificate_file,
-        private_key_path=access.key_file,
-        token=access.token,
-    )
+    server, session = await connection.open_session(memo.kubeconfig)
+    return kopf.AiohttpSession(server=server, aiohttp_session=session)
 
 
 @kopf.on.cleanup()

@@ -56,7 +56,7 @@ class AgentSettings:
     now: Callable[[], dt.datetime]
     hub_address: str = ""
     on_connection: Callable[[bool], None] = lambda _: None
-    explain: Callable[[], Awaitable[str]] = links.explain_nothing
+    explain: Callable[[str], Awaitable[str]] = links.explain_nothing
     leaving: asyncio.Event | None = None
     follower: following.Follower = dataclasses.field(default_factory=following.Follower)
     evicted: asyncio.Event | None = None

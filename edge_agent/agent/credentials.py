@@ -30,6 +30,7 @@ from federation.telemetry import logs
 from federation.trust import (
     bundle,
     certificates,
+    connection_errors,
     credentials,
     directory,
     following,
@@ -394,6 +395,8 @@ def backoff_seconds(failures: int, rng: random.Random) -> float:
 def describe(error: Exception) -> str:
     """Return one line that describes a failed call."""
     if isinstance(error, grpc.aio.AioRpcError):
+        if error.code() is grpc.StatusCode.UNAVAILABLE and denials.from_rpc_error(error) is None:
+            return connection_errors.explain(error.details() or "")
         return f"{error.code().name}: {error.details()}"
     return str(error)
 

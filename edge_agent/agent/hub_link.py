@@ -108,8 +108,8 @@ OnServed = Callable[[str, tuple[served_models.ServedModel, ...]], None]
 """Receives the hub's name and its complete list of models to serve."""
 
 
-async def explain_nothing() -> str:
-    return ""
+async def explain_nothing(last_error: str) -> str:
+    return last_error
 
 
 class Link:
@@ -125,7 +125,7 @@ class Link:
         on_assignments: OnAssignments,
         hub_address: str = "",
         on_connection: Callable[[bool], None] = lambda _: None,
-        explain: Callable[[], Awaitable[str]] = explain_nothing,
+        explain: Callable[[str], Awaitable[str]] = explain_nothing,
         on_served: OnServed | None = None,
         processor: str = "",
         on_duplicate: Callable[[str], None] = lambda _: None,
@@ -135,7 +135,7 @@ class Link:
 
         hub_address: the address of aggregators too, if the hub has one address for all.
         on_connection: called with True when a session opens and with False when it ends.
-        explain: called when no session opens; returns a sentence for the owner, or nothing if gRPC's is best.
+        explain: called with the last error when no session opens; returns a sentence for the log.
         on_served: None if this edge cannot serve models.
         on_duplicate: called with a sentence for the owner when the hub refuses this agent as a duplicate.
         on_copy: called when the hub refuses another agent that has this one's certificate.
@@ -190,7 +190,7 @@ class Link:
                     raise PermanentlyDeniedError(denial.reason.value, denial.message) from error
                 failures += 1
                 delay = credentials.backoff_seconds(failures, self._rng)
-                reason = denial.message if denial else await self._explain() or credentials.describe(error)
+                reason = denial.message if denial else await self._explain(credentials.describe(error))
                 _log.warning("hub is away", error=reason, attempt=failures, delay_seconds=round(delay, 3))
                 await self._back_off(delay)
 

@@ -648,7 +648,7 @@ class AssignmentStateMachine:
             return
         shows_hold = entry.reported is entry.stage.reported_hold
         if event.reason and (shows_hold or entry.reported.state is instructions.Reported.RUNNING):
-            self._report(entry, instructions.Reported.WAITING, event.reason, event.message)
+            self._report(entry, _choose_held_state(event), event.reason, event.message)
             entry.stage.reported_hold = entry.reported
         elif shows_hold:
             self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
@@ -736,9 +736,16 @@ def _build_concealing_report(entry: _Entry) -> instructions.Report | None:
         )
     if entry.hold is not None and entry.hold.reason:
         return instructions.Report(
-            uid, instructions.Reported.WAITING, str(entry.hold.reason), entry.hold.message
+            uid, _choose_held_state(entry.hold), str(entry.hold.reason), entry.hold.message
         )
     return instructions.Report(uid, instructions.Reported.RUNNING, "", "the gate answers for the client")
+
+
+def _choose_held_state(hold: events.GateHolds) -> instructions.Reported:
+    # A hub starts no aggregator for edges that wait, and this edge may lack nothing but the aggregator.
+    if hold.reason == reasons.ClusterReason.AGGREGATOR_UNREACHABLE:
+        return instructions.Reported.RUNNING
+    return instructions.Reported.WAITING
 
 
 def _build_decision_report(entry: _Entry) -> instructions.Report | None:

@@ -76,14 +76,14 @@ async def take_part(
             on_connection_error("")
         on_connection(is_open)
 
-    async def explain() -> str:
+    async def explain(last_error: str) -> str:
         cause = await credentials.diagnose_connection(config.enrollment_address, backend.paths.identity)
         on_connection_error(
             cause
-            or f"the hub at {config.enrollment_address} does not answer; the agent tries again. If the hub "
-            "has moved, run `hanse join HOST:PORT --apply`"
+            or f"the hub at {config.enrollment_address} does not answer ({last_error or 'timeout'}); "
+            "the agent tries again. If the hub has moved, run `hanse join HOST:PORT --apply`"
         )
-        return cause
+        return cause or last_error
 
     enrollment = await credentials.enroll(
         config,

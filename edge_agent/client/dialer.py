@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 from edge_agent.client import config
 from federation.telemetry import logs
-from federation.trust import calls, credentials, directory
+from federation.trust import calls, connection_errors, credentials, directory
 from federation.wire import (
     codec,
     denials,
@@ -112,8 +112,9 @@ class Dialer:
         )
         call = method(wait_for_ready=True)
         try:
-            if not await self._wait_for_admission(call, stamp):
-                return None
+            with connection_errors.report_failures(channel, lambda why: log.warning("no link", error=why)):
+                if not await self._wait_for_admission(call, stamp):
+                    return None
             return await session(call)
         finally:
             call.cancel()

@@ -21,7 +21,7 @@ from edge_agent.gate import config as configs
 from federation.api.cluster_reasons import ClusterReason
 from federation.attestation import snp
 from federation.telemetry import logs
-from federation.trust import calls, credentials, directory, name_filters
+from federation.trust import calls, connection_errors, credentials, directory, name_filters
 from federation.wire import addresses, cloud_metadata, exchange_call, name_resolution, proxies
 
 _log = logs.get_logger(__name__)
@@ -121,7 +121,9 @@ class Upstream:
         channel = await opened.enter_async_context(self._credentials.channel(*destination))
         self._holds.clear(ClusterReason.NETWORK_NOT_READY)
         if self._verifier is not None:
-            attested = await self._await_unless_changed(self._verifier.challenge(channel), target, stamp)
+            attested = await self._await_unless_changed(
+                self._verifier.challenge(channel), channel, target, stamp
+            )
             await channel.close()
             pinned = self._credentials.channel(*destination, pinned_pem=attested.certificate_pem)
             channel = await opened.enter_async_context(pinned)
@@ -129,23 +131,31 @@ class Upstream:
         # An attested call does not wait for the next aggregator, which needs a new challenge.
         call = channel.stream_stream(exchange_call.METHOD)(wait_for_ready=self._verifier is None)
         opened.callback(call.cancel)
-        await self._await_unless_changed(calls.admitted(call), target, stamp)
+        await self._await_unless_changed(calls.admitted(call), channel, target, stamp)
         return call
 
     async def _await_unless_changed(
-        self, answer: Awaitable[_Result], target: str, stamp: tuple[object, ...]
+        self, answer: Awaitable[_Result], channel: grpc.aio.Channel, target: str, stamp: tuple[object, ...]
     ) -> _Result:
         """Wait for the aggregator. Raises: _Changed."""
         waiting = asyncio.ensure_future(answer)
         change = asyncio.create_task(self._until_changed(target, stamp))
         try:
-            await asyncio.wait({waiting, change}, return_when=asyncio.FIRST_COMPLETED)
+            with connection_errors.report_failures(channel, self._show_failure):
+                await asyncio.wait({waiting, change}, return_when=asyncio.FIRST_COMPLETED)
             if not waiting.done():
                 raise _Changed
             return waiting.result()
         finally:
             waiting.cancel()
             change.cancel()
+            self._holds.clear(ClusterReason.AGGREGATOR_UNREACHABLE)
+
+    def _show_failure(self, explanation: str) -> None:
+        reason, earlier = ClusterReason.AGGREGATOR_UNREACHABLE, self._holds.read()
+        if earlier is None or earlier.reason == reason:  # any other hold says more
+            message = f"the gate of {self._config.cluster} cannot connect to the aggregator: {explanation}"
+            self._holds.show(holds.Hold(reason, message))
 
     async def _until_changed(self, target: str, stamp: tuple[object, ...]) -> None:
         with contextlib.suppress(_NoDestination):

@@ -92,6 +92,10 @@ class ClusterReason(Documented):
         "NetworkNotReady",
         "The client's pod has no network yet, or the hub's name cannot be resolved at the edge.",
     )
+    AGGREGATOR_UNREACHABLE = (
+        "AggregatorUnreachable",
+        "The edge's gate keeps failing to connect. The message has the last error and its likely cause.",
+    )
     OUT_OF_MEMORY = (
         "OutOfMemory",
         "The client exceeded its memory limit and was killed. Raise spec.client.resources.limits.memory.",

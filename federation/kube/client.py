@@ -7,16 +7,20 @@ followed with watches; nothing here polls.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import random
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
+from http import HTTPStatus
 from typing import Any, Literal, Self
 
 import aiohttp
+import structlog
 
 from federation import http_requests
-from federation.kube import connection, errors, kinds, kubeconfig, stores
-from federation.system import backoff
+from federation.kube import connection, errors, kinds, kubeconfig, stores, watch_backoff
+
+_log = structlog.get_logger(__name__)
 
 Object = stores.Object
 
@@ -39,6 +43,8 @@ WATCH_SECONDS = (240.0, 480.0)
 WATCH_SILENCE_SECONDS = 150.0
 """Bookmarks arrive about every minute. After this time without any, the connection is dead."""
 
+CONNECT_SECONDS = 10.0
+
 MERGE_PATCH = "application/merge-patch+json"
 JSON_PATCH = "application/json-patch+json"
 APPLY_PATCH = "application/apply-patch+yaml"
@@ -58,6 +64,7 @@ class Client:
         self.http = http
         self.field_manager = field_manager
         self._rng = rng
+        self._watch_delays = watch_backoff.Backoff(rng)
         self._discovered: dict[tuple[str, str], kinds.Kind] = {}
 
     @classmethod
@@ -222,53 +229,68 @@ class Client:
     ) -> AsyncGenerator[stores.Change, None]:
         """Yield the changes after a version, in order, for ever. Reconnects after a lost connection.
 
-        Raises: Gone if the server no longer has changes since then; Forbidden; NotFound.
+        Each failure is followed by a growing delay, also across calls.
+
+        Raises: Gone if the caller must list again, as after an error of the server; Forbidden; NotFound.
         """
         resource_type = await self.kind(kind)
         action = _action("watch", resource_type, namespace or "")
-        failures = 0
+        watch, clock = (action, labels, fields), asyncio.get_running_loop().time
         while True:
-            seconds = self._rng.uniform(*WATCH_SECONDS)
-            query = [
-                *_selectors(labels, fields),
-                ("watch", "1"),
-                ("allowWatchBookmarks", "true"),
-                ("resourceVersion", resource_version),
-                ("timeoutSeconds", str(int(seconds))),
-            ]
-            timeout = aiohttp.ClientTimeout(
-                total=seconds + 60, sock_connect=10, sock_read=WATCH_SILENCE_SECONDS
-            )
-            answer = self.http.answer(
-                "GET", resource_type.path(namespace), query, action=action, verb="watch", timeout=timeout,
-                patience_seconds=0,
-            )  # fmt: skip
+            query = [*_selectors(labels, fields), ("resourceVersion", resource_version)]
+            began_at, has_events = clock(), False
             try:
-                async with answer as response:
-                    async for line in http_requests.lines(response, MAXIMUM_EVENT_BYTES):
-                        failures = 0
-                        event = json.loads(line)
-                        changed = event["object"]
-                        if event["type"] == "ERROR":
-                            raise errors.from_status(changed, action)
-                        resource_version = str(changed["metadata"]["resourceVersion"])
+                stream = self._read_events(resource_type.path(namespace), query, action)
+                async with contextlib.aclosing(stream) as events:
+                    async for event in events:
+                        has_events = True
+                        self._watch_delays.reset(watch)
+                        resource_version = str(event["object"]["metadata"]["resourceVersion"])
                         if event["type"] != "BOOKMARK":
-                            yield stores.Change(
-                                event["type"],
-                                {
-                                    "apiVersion": resource_type.api_version,
-                                    "kind": resource_type.kind,
-                                    **changed,
-                                },
-                            )
-            except errors.Unreachable:
-                pass
-            except (*connection.BROKEN, json.JSONDecodeError):
-                pass  # the connection broke, maybe within a line; the next watch starts at the last version
-            else:
-                continue
-            failures += 1
-            await asyncio.sleep(backoff.seconds(failures, 0.25, 15.0) * (0.5 + self._rng.random()))
+                            type_fields = {
+                                "apiVersion": resource_type.api_version,
+                                "kind": resource_type.kind,
+                            }
+                            yield stores.Change(event["type"], type_fields | event["object"])
+                if not has_events and clock() - began_at < watch_backoff.SHORT_WATCH_SECONDS:
+                    raise errors.Gone(f"{action}: it ended at once, without an event")
+            except (errors.Gone, errors.Unreachable) as error:
+                if error.status != HTTPStatus.GONE:  # an expired version is routine
+                    _log.warning("watch failed", error=str(error))
+                await self._watch_delays.wait(watch)
+                if isinstance(error, errors.Gone) or error.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+                    raise errors.Gone(str(error), status=error.status, reason=error.reason) from error
+
+    async def _read_events(
+        self, path: str, query: connection.Query, action: str
+    ) -> AsyncGenerator[Object, None]:
+        """Yield the events of one watch request. Raise the server's error, or Unreachable."""
+        seconds = self._rng.uniform(*WATCH_SECONDS)
+        query = [
+            *query,
+            ("watch", "1"),
+            ("allowWatchBookmarks", "true"),
+            ("timeoutSeconds", str(int(seconds))),
+        ]
+        timeout = aiohttp.ClientTimeout(
+            total=seconds + connection.REQUEST_SECONDS,
+            sock_connect=CONNECT_SECONDS,
+            sock_read=WATCH_SILENCE_SECONDS,
+        )
+        answer = self.http.answer(
+            "GET", path, query, action=action, verb="watch", timeout=timeout, patience_seconds=0
+        )
+        try:
+            async with answer as response:
+                async for line in http_requests.lines(response, MAXIMUM_EVENT_BYTES):
+                    event = json.loads(line)
+                    if event["type"] == "ERROR":
+                        raise errors.from_status(event["object"], action)
+                    yield event
+        except (*connection.BROKEN, json.JSONDecodeError) as error:  # it may break within a line
+            raise errors.Unreachable(
+                f"{action}: the connection broke: {str(error) or 'it was silent'}"
+            ) from error
 
     async def create(self, obj: Mapping[str, Any], *, dry_run: bool = False) -> Object:
         """Create an object, or a review, whose result is returned.

@@ -1,7 +1,7 @@
 """One authenticated connection to an API server, with retries and renewed credentials.
 
-The kubernetes library loads kubeconfigs and service accounts and creates the TLS session. This module adds
-what a long-running program needs: token files are read again, requests are retried while the server is
+The kubernetes library loads kubeconfigs and service accounts, and aiohttp sends the requests. This module
+adds what a long-running program needs: token files are read again, requests are retried while the server is
 unreachable, and requests are counted, so that tests can check their number.
 """
 
@@ -12,10 +12,13 @@ import base64
 import collections
 import contextlib
 import dataclasses
+import io
 import itertools
+import json
 import logging
 import os
 import random
+import re
 import socket
 import ssl
 import tempfile
@@ -30,7 +33,7 @@ import multidict
 import structlog
 
 from federation import http_requests
-from federation.kube import errors, kubeconfig, logins
+from federation.kube import errors, kubeconfig, logins, watch_backoff
 from federation.system import backoff
 
 _log = structlog.get_logger(__name__)
@@ -66,18 +69,12 @@ or before the request.
 HEARTBEAT_SECONDS = 30.0
 """How often a websocket without data is tested."""
 
+READ_BUFFER_BYTES = 2**21
+
+_NOT_IN_YAML = re.compile(r"[\x7f-\x9f\u2028\u2029\ufeff\ufffe\uffff\ud800-\udfff]")
+"""YAML refuses these characters, or takes them for line breaks, unless they are escaped."""
+
 Query = Sequence[tuple[str, str]]
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Access:
-    """The credentials for one API server, as PEM files and a token, for a library that connects itself."""
-
-    server: str
-    ca_file: str | None
-    certificate_file: str | None
-    key_file: str | None
-    token: str | None = dataclasses.field(repr=False)
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -109,13 +106,12 @@ class Connection:
     ) -> None:
         """See `client.Client.connect`."""
         configuration = setup.configuration
-        # Python 3.13 requires certificate extensions that the CAs of common cluster tools lack.
-        configuration.disable_strict_ssl_verification = True
         self._configuration = configuration
         self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
-        self._rest = _rest_client(configuration, self._new_socket)
-        #: The client with the certificate before the current one, so that its requests can finish.
-        self._previous_rest: Any = None
+        self._tls = _create_tls_context(configuration)
+        self._current_session: aiohttp.ClientSession | None = None
+        #: The session with the certificate before the current one, so that its requests can finish.
+        self._previous_session: aiohttp.ClientSession | None = None
         self._login = setup.login
         self._more_headers = setup.headers
         self._credentials = setup.credentials
@@ -135,9 +131,9 @@ class Connection:
     async def close(self) -> None:
         """Close the connections. Later requests raise Unreachable."""
         self._closed = True
-        await self._rest.close()
-        if self._previous_rest is not None:
-            await self._previous_rest.close()
+        for session in (self._current_session, self._previous_session):
+            if session is not None:
+                await session.close()
         # A cancelled request leaves a TLS connection that waits for the server's answer to its closing
         # message.
         for used in self._sockets:
@@ -241,10 +237,14 @@ class Connection:
         return new_socket
 
     def _session(self) -> aiohttp.ClientSession:
-        if self._rest.pool_manager is None:
-            self._rest.pool_manager = self._rest._create_pool_manager()
-        session: aiohttp.ClientSession = self._rest.pool_manager
-        return session
+        if self._current_session is None:
+            connector = aiohttp.TCPConnector(
+                limit=self._configuration.connection_pool_maxsize,
+                ssl=self._tls,
+                socket_factory=self._new_socket,
+            )
+            self._current_session = aiohttp.ClientSession(connector=connector, read_bufsize=READ_BUFFER_BYTES)
+        return self._current_session
 
     async def _send(
         self,
@@ -260,19 +260,19 @@ class Connection:
         url = f"{self._configuration.host}{path}"
         _requests.debug("%s %s", method, url)
         async with asyncio.timeout(REQUEST_SECONDS):  # also a stream without an end must begin
-            answer = await self._rest.request(
+            return await self._session().request(
                 method,
                 f"{url}?{urlencode(query)}" if query else url,
                 headers=headers,
-                body=body,
-                _request_timeout=timeout or aiohttp.ClientTimeout(total=REQUEST_SECONDS),
+                data=None if body is None else io.BytesIO(_encode(body)),
+                proxy=self._configuration.proxy,
+                server_hostname=self._configuration.tls_server_name or None,
+                timeout=timeout or aiohttp.ClientTimeout(total=REQUEST_SECONDS),
             )
-        response: aiohttp.ClientResponse = answer.response
-        return response
 
     def _headers(self, credentials: logins.Credentials) -> multidict.CIMultiDict[str]:
         """Return the headers of a request with these credentials. Raises: RuntimeError after `close`."""
-        if self._closed:  # else the library would open another session, which would never be closed
+        if self._closed:  # else another session would be opened, which would never be closed
             raise RuntimeError("the client was closed")
         headers = multidict.CIMultiDict({"Accept": "application/json", "User-Agent": self._user_agent})
         headers.extend(self._more_headers)
@@ -301,33 +301,43 @@ class Connection:
 
     async def _use_certificate(self, credentials: logins.Credentials) -> None:
         """Send further requests on new connections, because a TLS connection keeps its certificate."""
-        if self._previous_rest is not None:
-            await self._previous_rest.close()
+        if self._previous_session is not None:
+            await self._previous_session.close()
         with tempfile.NamedTemporaryFile(buffering=0) as pem:  # ssl reads keys only from files
             pem.write(f"{credentials.certificate}\n{credentials.key}".encode())
             self._configuration.cert_file = pem.name if credentials.certificate else None
             self._configuration.key_file = None
-            self._previous_rest, self._rest = self._rest, _rest_client(self._configuration, self._new_socket)
+            self._tls = _create_tls_context(self._configuration)
+        self._previous_session, self._current_session = self._current_session, None
 
     def _unreachable(self, action: str, error: BaseException) -> errors.Unreachable:
         cause = "no answer in time" if isinstance(error, TimeoutError) else str(error) or type(error).__name__
         return errors.Unreachable(f"{action}: the API server at {self.server} does not answer: {cause}")
 
 
-def _rest_client(configuration: Any, new_socket: aiohttp.SocketFactoryType) -> Any:
-    """Return the library's own client, with sockets from this factory. Raises: NotConfigured."""
-    from kubernetes.aio.client import rest  # takes half a second, so only a program that connects imports it
+def _encode(body: Any) -> bytes:
+    """Return JSON that is also YAML, as which the server reads an apply. YAML has no surrogate pairs."""
+    text = json.dumps(body, ensure_ascii=False)
+    return _NOT_IN_YAML.sub(lambda match: f"\\u{ord(match[0]):04x}", text).encode()
 
-    class Client(rest.RESTClientObject):
-        def _create_connector(self) -> aiohttp.TCPConnector:
-            return aiohttp.TCPConnector(limit=self.maxsize, ssl=self.ssl_context, socket_factory=new_socket)
 
+def _create_tls_context(configuration: Any) -> ssl.SSLContext:
+    """Read the files that the library's configuration names, or raise NotConfigured."""
     try:
-        return Client(configuration)
+        context = ssl.create_default_context(
+            cafile=configuration.ssl_ca_cert, cadata=configuration.ca_cert_data
+        )
+        if configuration.cert_file:
+            context.load_cert_chain(configuration.cert_file, configuration.key_file)
     except OSError as error:
         raise errors.NotConfigured(
             f"a certificate or key for {configuration.host} cannot be used; correct the kubeconfig: {error}"
         ) from error
+    if not configuration.verify_ssl:
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    # Python 3.13 requires certificate extensions that the CAs of common cluster tools lack.
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 async def _refusal(response: aiohttp.ClientResponse) -> bytes:
@@ -366,30 +376,28 @@ def _was_not_sent(error: BaseException) -> bool:
     )
 
 
-async def access(files: kubeconfig.Files | None = None) -> Access:
-    """Return the credentials that a `Connection` would use, with the current token.
+async def open_session(files: kubeconfig.Files | None = None) -> tuple[str, aiohttp.ClientSession]:
+    """Return the server's URL and a session with the current token, for a library that sends requests itself.
 
     Raises: NotConfigured.
     """
     setup = await load_setup(files, None)
-    configuration = setup.configuration
-    token = (setup.credentials or await setup.login()).authorization.removeprefix("Bearer ")
-    return Access(
-        str(configuration.host),
-        configuration.ssl_ca_cert,
-        configuration.cert_file,
-        configuration.key_file,
-        token or None,
+    authorization = (setup.credentials or await setup.login()).authorization
+    session = aiohttp.ClientSession(
+        connector=aiohttp.TCPConnector(ssl=_create_tls_context(setup.configuration)),
+        headers={"Authorization": authorization} if authorization else {},
+        middlewares=[watch_backoff.create_middleware(random.Random())],  # noqa: S311  (jitter)
     )
+    return str(setup.configuration.host), session
 
 
 async def load_setup(files: kubeconfig.Files | None, context: str | None) -> Setup:
     """Read the kubeconfigs, or without them the pod's service account. Raises: NotConfigured."""
-    from kubernetes.aio import client, config
+    from kubernetes.aio import client, config  # takes half a second, so it waits until here
 
     configuration = client.Configuration()
     # The library would use a proxy from the environment, but it ignores address ranges in NO_PROXY.
-    configuration.client_session_kwargs, configuration.proxy = {"trust_env": False}, None
+    configuration.proxy = None
     try:
         if files is None:  # inside a cluster the API server is reached without a proxy
             config.load_incluster_config(client_configuration=configuration, try_refresh_token=False)

@@ -205,9 +205,13 @@ class Elector:
         began = self._monotonic()
         success = False
         if seconds > 0:
-            with contextlib.suppress(TimeoutError):
+            try:
                 async with asyncio.timeout(seconds):
                     success = await self._attempt()
+            except TimeoutError:
+                _log.warning(
+                    "lease not written", lease=self._name, error="the API server did not answer in time"
+                )
         if success:
             # The server may count from when the request was sent.
             self._until = began + self._timing.renew_seconds
@@ -218,7 +222,7 @@ class Elector:
             if self._acquired and self._lease is not None:
                 with contextlib.suppress(errors.Conflict, errors.NotFound):
                     # Only its holder writes a Lease, so there is no need to read it first.
-                    self._observe(await self._leases.replace(self._renewed(self._lease)))
+                    self._observe(await self._request(self._leases.replace(self._renewed(self._lease))))
                     self._answered_at = self._monotonic()
                     return True
             leads = await self._read_and_attempt()
@@ -234,10 +238,10 @@ class Elector:
 
     async def _read_and_attempt(self) -> bool:
         try:
-            lease = await self._leases.get("Lease", self._name, self._namespace)
+            lease = await self._request(self._leases.get("Lease", self._name, self._namespace))
         except errors.NotFound:
             self._lease = None  # the Lease was deleted; its version must not be used for a new one
-            self._observe(await self._leases.create(self._renewed(None)))
+            self._observe(await self._request(self._leases.create(self._renewed(None))))
             self._acquired = True
             return True
         if lease != self._lease:
@@ -247,9 +251,14 @@ class Elector:
         if self.holder not in ("", self.identity) and not expired:
             self._acquired = False
             return False
-        self._observe(await self._leases.replace(self._renewed(lease)))
+        self._observe(await self._request(self._leases.replace(self._renewed(lease))))
         self._acquired = True
         return True
+
+    async def _request(self, answer: Awaitable[stores.Object]) -> stores.Object:
+        """As in client-go, one request that hangs leaves time for another. Raises: TimeoutError."""
+        async with asyncio.timeout(max(self._timing.renew_seconds / 2, 1.0)):
+            return await answer
 
     def _observe(self, lease: dict[str, Any]) -> None:
         self._lease = lease

@@ -2,11 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from collections.abc import AsyncGenerator, AsyncIterator
 from typing import Final
 
+import structlog
+
 from federation.kube import errors, stores
+
+_log = structlog.get_logger(__name__)
+
+RELIST_SECONDS = 5.0
 
 LISTED: Final = "LISTED"
 """The type of the change that `follow` yields after each complete list."""
@@ -34,11 +41,20 @@ async def follow(
     yielded as DELETED with its last known state.
     cached: the objects that the caller has from an earlier call, which failed. They are updated.
 
-    Raises: KubernetesError, after the client's own retries.
+    Raises: KubernetesError, after the client's own retries. Once it has listed, it outlasts any outage.
     """
     objects = {} if cached is None else cached
+    has_listed = False
     while True:
-        listing = await api.list(kind, namespace, labels=labels, fields=fields)
+        try:
+            listing = await api.list(kind, namespace, labels=labels, fields=fields)
+        except errors.Unreachable as error:
+            if not has_listed or isinstance(error, errors.AnswerTooLarge):
+                raise
+            _log.warning("resources not listed", kind=kind, error=str(error))
+            await asyncio.sleep(RELIST_SECONDS)
+            continue
+        has_listed = True
         present = {_key(item): item for item in listing.items}
         for key in objects.keys() - present.keys():
             yield stores.Change("DELETED", objects.pop(key))

@@ -255,3 +255,8 @@ async def test_two_contenders_for_one_lease_of_a_real_server(api: client.Client,
     await waiting.pop()
     assert [elector.is_leader for elector in electors].count(True) == 1
     assert not leader.is_leader
+
+
+async def test_an_apply_keeps_each_character(api: client.Client, namespace: str) -> None:
+    text = "\N{ANATOMICAL HEART} Zürich \x7f \x85 \u2028 \ufeff \uffff \\ud83d \x00"
+    assert (await api.apply(config_map(namespace, key=text)))["data"] == {"key": text}

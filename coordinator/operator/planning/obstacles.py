@@ -87,11 +87,11 @@ def _of_queues(memberships: Sequence[selection.Membership]) -> snapshot.Problem 
 
 def _of_clusters(memberships: Sequence[selection.Membership]) -> snapshot.Problem | None:
     """Return the problem of the first cluster whose client is held or lost. A starting one is no obstacle."""
+    held = reasons.CLIENT_HELD | {selection.Reason.AGGREGATOR_UNREACHABLE}
     absent = [
         membership
         for membership in memberships
-        if membership.placed
-        and (membership.state is selection.State.LOST or membership.reason in reasons.CLIENT_HELD)
+        if membership.placed and (membership.state is selection.State.LOST or membership.reason in held)
     ]
     if not absent:
         return None

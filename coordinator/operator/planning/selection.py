@@ -405,13 +405,15 @@ def _find_crash(
     progress: hub_messages.ClusterProgress,
     previous: training_api.ClusterStatus,
 ) -> snapshot.Problem | None:
-    """Return why a client has ended and starts again, if its edge knows. The aggregator only sees its
+    """Return why a client has ended or cannot connect, if its edge knows. The aggregator only sees its
     link break, possibly later. But a client that has told the aggregator why it fails has the better reason.
     """
     if report is None or report.state not in AGREED or progress.state == State.FAILED:
         return None
     if report.reason in _CRASHES or report.reason == Reason.DATASET_UNAVAILABLE:
         return snapshot.Problem(report.reason, report.message)
+    if progress.state == State.LOST and report.reason == Reason.AGGREGATOR_UNREACHABLE:
+        return snapshot.Problem(progress.reason, report.message)
     if progress.state == State.LOST and previous.reason in _CRASHES:  # the next one has not connected yet
         return snapshot.Problem(previous.reason, previous.message or "")
     return None

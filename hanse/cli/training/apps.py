@@ -108,7 +108,7 @@ def manifests(
     """Print a training for a cluster, with its app packed into a ConfigMap and pinned by digest.
 
     The output does not contain the namespace, because `kubectl delete -f` would delete it with all other
-    trainings and models. Create it with `kubectl create namespace`.
+    trainings and models. Create it with `hanse teams create`.
 
     Example: `hanse app manifests simulations/hospitals/training.yaml | kubectl apply --server-side -f -`
     """
@@ -128,4 +128,4 @@ def manifests(
 def _namespaces_to_create(printed: list[dict[str, Any]]) -> str:
     """Return the commands that create the objects' namespaces; empty if no namespace must be created."""
     names = dict.fromkeys(manifest["metadata"].get("namespace") or "default" for manifest in printed)
-    return " && ".join(f"kubectl create namespace {name}" for name in names if name != "default")
+    return " && ".join(f"hanse teams create {name}" for name in names if name != "default")

@@ -358,6 +358,14 @@ def test_a_hold_of_the_gate_is_reported_while_it_lasts() -> None:
     assert kinds(table.handle(3, events.GateHolds(UID), events.GateHolds(UID))) == ["RUNNING"]
 
 
+def test_an_edge_that_does_not_reach_the_aggregator_says_so_and_stays_available() -> None:
+    table = running()
+    table.handle(1, events.ClientStarted(UID))
+    hold = events.GateHolds(UID, reasons.ClusterReason.AGGREGATOR_UNREACHABLE, "the clock is late")
+    assert kinds(table.handle(2, hold, hold)) == ["RUNNING AggregatorUnreachable"]
+    assert kinds(table.handle(3, events.GateHolds(UID))) == ["RUNNING"]
+
+
 def test_a_client_that_waits_for_a_node_is_not_reported_as_running_by_its_gate() -> None:
     table = running()
     table.handle(1, events.ClientWaiting(UID, reasons.ClusterReason.UNSCHEDULABLE, "no node"))

@@ -238,3 +238,14 @@ async def test_a_lease_that_somebody_deletes_is_made_again() -> None:
     waiting.cancel()
     keeping.cancel()
     await asyncio.gather(waiting, keeping, return_exceptions=True)
+
+
+async def test_one_request_that_hangs_does_not_cost_the_lease() -> None:
+    reach = fakes.Link(memory.MemoryStore())
+    leader = contender(reach, "a")
+    async with leader.leading() as keeping:
+        reach.answer_seconds = 3600
+        await asyncio.sleep(3)
+        reach.answer_seconds = 0
+        await asyncio.sleep(60)
+        assert leader.is_leader and not keeping.done()

@@ -81,7 +81,7 @@ def test_the_command_and_the_simulation_make_the_same_objects(tmp_path: Path) ->
         for document in yaml.safe_load_all((HOSPITALS / "packed/training.yaml").read_text())
         if document
     ] == want
-    create = "on a hub without this namespace, first run: kubectl create namespace cardiology\n"
+    create = "on a hub without this namespace, first run: hanse teams create cardiology\n"
     assert printed.stderr == f"hanse: {create}"
     (tmp_path / "printed.yaml").write_text(printed.stdout)
     assert {resource.kind for resource in manifests.load_file(tmp_path / "printed.yaml")} >= {

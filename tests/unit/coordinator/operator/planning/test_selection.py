@@ -168,6 +168,18 @@ def test_a_crash_hides_no_failure_that_the_client_has_reported(
     assert (member.state, member.reason) == want
 
 
+@pytest.mark.parametrize("clusters", [{}, {"zurich": ClusterProgress("Lost", "LinkLost")}])
+def test_the_entry_of_an_edge_has_its_gates_last_error(clusters: dict[str, ClusterProgress]) -> None:
+    (member,) = selection.select(
+        scene.snap(
+            scene.cluster("zurich"),
+            reports={"zurich": snapshot.Report("RUNNING", "AggregatorUnreachable", "The clock is late.")},
+            aggregator=snapshot.Aggregator(started=True, progress=Progress(clusters=clusters)),
+        )
+    )
+    assert member.agreed and member.message == "The clock is late."
+
+
 def test_a_client_that_cannot_read_its_data_is_no_lost_link() -> None:
     progress = Progress(clusters={"zurich": ClusterProgress("Lost", "LinkLost")})
     (member,) = selection.select(
