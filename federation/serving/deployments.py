@@ -8,9 +8,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterable, Sequence
 
+from federation.api import conditions
 from federation.kube import client, errors, stores
 from federation.runtime import pods
 from federation.serving import copy_credentials, server_objects
+
+RETRY_ANNOTATION = "hanse.dev/retried-at"
+RETRY_SECONDS = 10
 
 
 class NameTakenError(Exception):
@@ -68,6 +72,14 @@ async def scale(api: client.Client, deployment: client.Object, replicas: int) ->
     return await api.patch(
         "Deployment", metadata["name"], metadata["namespace"], {"spec": {"replicas": replicas}}
     )
+
+
+async def retry_refused_pods(api: client.Client, deployment: client.Object, now: float) -> None:
+    """Have refused pods requested again. After a quota has room, a ReplicaSet would wait up to 17 minutes."""
+    if conditions.is_true(deployment, "ReplicaFailure"):
+        # Kubernetes copies the annotation to the ReplicaSet, which reacts to each change.
+        annotations = {RETRY_ANNOTATION: str(int(now - now % RETRY_SECONDS))}
+        await api.patch(*stores.key_of(deployment), {"metadata": {"annotations": annotations}})
 
 
 async def _ensure_credentials(api: client.Client, secret: client.Object) -> None:

@@ -206,6 +206,7 @@ class ServerReconciler:
             state = server_pods.of_pods(deployment, part.minimum, part.title, "")
             if state.progress is Progress.READY:
                 continue
+            await deployments.retry_refused_pods(self._api, deployment, self._clock())
             pods = await deployments.list_pods(self._api, self._namespace, part.name)
             # A server that waits in vain fails too, but only its source has the cause.
             fault = source_fault or server_pods.fault_of(pods)

@@ -10,10 +10,6 @@ from federation.api import conditions, server_pods
 from federation.kube import client, errors, stores
 from federation.serving import deployments, model_sources
 
-RETRY_ANNOTATION = "hanse.dev/retried-at"
-RETRY_SECONDS = 10
-"""How often a pod that a quota has refused is requested again. A ReplicaSet would wait up to 17 minutes."""
-
 
 @dataclasses.dataclass(frozen=True)
 class SourcesState:
@@ -53,10 +49,8 @@ async def _help_to_start(api: client.Client, source: client.Object, now: float) 
     failure = conditions.get(source.get("status"), "ReplicaFailure")
     if failure["status"] != "True":
         return SourcesState(server_pods.fault_of(pods))
+    await deployments.retry_refused_pods(api, source, now)
     fault = f"The cluster does not create the pod of {key.name}: {failure['message']}."
     if "exceeded quota" not in failure["message"]:  # Kubernetes has no typed reason for it
         return SourcesState(fault)
-    # Kubernetes copies the annotation to the ReplicaSet, which then tries again.
-    annotations = {RETRY_ANNOTATION: str(int(now - now % RETRY_SECONDS))}
-    await api.patch(*key, {"metadata": {"annotations": annotations}})
     return SourcesState(f"{fault} If that lasts, raise the quota by this pod.", lacks_quota=True)
