@@ -63,6 +63,15 @@ _FLOWER_REASON = re.compile(r"<class '(?:[^']*\.)?(\w+)'>:<'(.*?)(?:'>\.?)?")
 _COPY_OF_APP = re.compile(r'^(  File ")/(?:[^"\n]*/)?(?:state|work)/app/', re.MULTILINE)
 """Older clients and aggregators name the files in their copy of the app."""
 
+_STEPS_OF_A_SIMULATION = {
+    r"Invite one with `hanse token create`": "The simulation starts one for each directory in edges/",
+    r"create a token with `hanse token create[a-z0-9 -]*`": "the simulation starts its agent",
+    r"Let clusters join with `hanse join`": "Change the labels of the simulation's EdgeClusters",
+    r"give its owner a token from `hanse token create[a-z0-9 -]*`\. After the join, run `[a-z0-9 -]*`": (
+        "set `acceptance: Accepted` in its EdgeCluster"
+    ),
+    r"approve it with `hanse clusters approve[a-z0-9 -]*`": "set `acceptance: Accepted` in its EdgeCluster",
+}
 _RESTART_ON_HUB = re.compile(r"delete the training (?:\(kubectl -n \S+ delete ft \S+\) )?and apply it again")
 
 
@@ -229,4 +238,6 @@ def replace_restart(text: str, step: str) -> str:
 
 def for_simulation(text: str) -> str:
     """Return a message with the next step of a simulation, whose programs behave as on a hub."""
+    for on_hub, in_simulation in _STEPS_OF_A_SIMULATION.items():
+        text = re.sub(on_hub, in_simulation, text)
     return replace_restart(text, "run the simulation again")

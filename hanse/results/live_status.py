@@ -2,7 +2,8 @@
 
     RESULTS/status.json  {"training": a FederatedTraining, "clusters": [EdgeCluster, ...]}
 
-The objects are what a Kubernetes API server of the hub would return. The file is replaced as a whole.
+The objects are what a Kubernetes API server of the hub would return, with the next steps of a simulation.
+The file is replaced as a whole.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from federation.api import failures
 from federation.system import durable
 
 FILE = "status.json"
@@ -77,7 +79,9 @@ class Writer:
             "clusters": [self._clusters[name] for name in sorted(self._clusters)],
         }
         with contextlib.suppress(OSError):
-            durable.replace(self._file, json.dumps(document, ensure_ascii=False).encode())
+            durable.replace(
+                self._file, failures.for_simulation(json.dumps(document, ensure_ascii=False)).encode()
+            )
         now = self._loop().time()
         self._not_before = now + max(INTERVAL_SECONDS, (now - began) / SHARE_OF_TIME)
 
