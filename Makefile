@@ -6,6 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate images install test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences mutants fuzz lock clean
 .PHONY: test-slow test-conformance test-machine test-kubernetes lanes lint-alone docs-alone real-tables real-models
+.PHONY: test-lowest test-newest-flower
 .PHONY: release-check dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -89,6 +90,23 @@ test-fast:  ## run the unit, contract, golden, loopback and scenario tests, with
 test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
 	.venv-torch/bin/python -m pytest -m "torch and not cluster" $(ARGS) tests
+
+# These tests use most of the libraries: the commands, a simulation, a model server and the client of Kubernetes.
+LIBRARY_TESTS := tests/unit/hanse/cli tests/unit/federation/api tests/unit/federation/flower tests/unit/test_flower_surface.py \
+	tests/loopback/test_model_server.py tests/loopback/test_failing_connections.py
+
+test-lowest:  ## try the lowest versions that pyproject.toml allows (with Python 3.11)
+	@$(ENVIRONMENT) .venv-lowest base dev
+	.venv-lowest/bin/uv pip install --quiet --python .venv-lowest/bin/python --upgrade --resolution lowest-direct -r pyproject.toml
+	.venv-lowest/bin/hanse --help > /dev/null
+	.venv-lowest/bin/hanse simulate simulations/hospitals
+	.venv-lowest/bin/python -m pytest -W ignore::DeprecationWarning -m "not torch and not slow and not controlplane and not full" $(ARGS) $(LIBRARY_TESTS)
+
+test-newest-flower:  ## try the newest Flower, also beyond the cap in pyproject.toml
+	@$(ENVIRONMENT) .venv-flower base dev
+	.venv-flower/bin/uv pip install --python .venv-flower/bin/python --upgrade-package flwr flwr
+	.venv-flower/bin/python -m pytest -m "not torch and not full" $(ARGS) tests/unit/test_flower_surface.py tests/unit/federation/flower
+	.venv-flower/bin/hanse simulate simulations/hospitals
 
 lint: $(if $(CHECKS),lanes,lint-alone)  ## check style, types, import rules and generated files
 
@@ -206,4 +224,4 @@ sign:  ## sign what was pushed, the SBOMs and the files' checksums (ARGS='--key 
 	$(RELEASE)
 
 clean:  ## remove the environments and caches
-	rm -rf .venv .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-projects .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info
+	rm -rf .venv .venv-lowest .venv-flower .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-projects .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info

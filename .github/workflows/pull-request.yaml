@@ -53,8 +53,7 @@ jobs:
 
   kubernetes:
     runs-on: ubuntu-24.04
-    # Tests fetch Debian's packages. Labs need the privileges.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr"]}
+    defaults: {run: {shell: "as-root {0}"}}
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
@@ -68,12 +67,36 @@ jobs:
         with:
           path: ~/.cache/hanse/lab
           key: lab-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
-      - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
-      - name: Make room on the runner's disk
-        if: runner.environment == 'github-hosted'
-        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
+      - uses: ./.github/actions/lab-host
       # GitHub sets CI=true. So this fails if no lab can run, and if a test is skipped.
       - run: make test-kubernetes
+
+  # The README's commands as a user types them: without root, with Ubuntu's Python and kind's own node image.
+  kind:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {persist-credentials: false}
+      - name: Install kind
+        run: |
+          GOBIN="$RUNNER_TEMP/bin" go install sigs.k8s.io/kind@v0.33.0
+          echo "$RUNNER_TEMP/bin" >> "$GITHUB_PATH"
+      - run: sudo sysctl -w fs.inotify.max_user_instances=512
+      - run: |
+          umask 027
+          make simulate
+          .venv/bin/hanse simulate simulations/hospitals --on kind --edges 2 --set spec.clusters.minimum=2
+
+  lowest-versions:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
+        with: {python-version: "3.11"}
+      - run: make test-lowest
 
   machine:
     runs-on: ubuntu-24.04
@@ -100,19 +123,13 @@ jobs:
 
   dist:
     runs-on: ubuntu-24.04
-    # The test starts its own Docker, and a Debian with systemd.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
+    defaults: {run: {shell: "as-root {0}"}}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
-      - run: apt-get update && apt-get install -y iproute2 && git config --global --add safe.directory "$PWD"
-      - name: Make room on the runner's disk
-        if: runner.environment == 'github-hosted'
-        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
-      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
-        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - uses: ./.github/actions/lab-host
       - run: make dist REGISTRY=registry.test/hanse
       - run: make test-dist
 

@@ -37,21 +37,15 @@ jobs:
   # It also builds what is published, except the files for Arm.
   check:
     runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
-    # Tests fetch Debian's packages. Labs need the privileges. Docker in a test cannot keep its layers on an overlay.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
+    defaults: {run: {shell: "as-root {0}"}}
     timeout-minutes: 240
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.
         with: {persist-credentials: false, fetch-depth: 0}
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
-      - run: apt-get update && apt-get install -y iproute2 lsof r-base-core && git config --global --add safe.directory "$PWD"
-      - name: Make room on the runner's disk
-        if: runner.environment == 'github-hosted'
-        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
-      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
-        if: runner.environment == 'github-hosted'
-        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - uses: ./.github/actions/lab-host
+      - run: apt-get install -y r-base-core
       - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
       - run: make release-check
       - name: Show the logs
@@ -107,19 +101,13 @@ jobs:
   dist:
     needs: check
     runs-on: ubuntu-24.04
-    # The test starts its own Docker, and a Debian with systemd.
-    container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
+    defaults: {run: {shell: "as-root {0}"}}
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
-      - run: apt-get update && apt-get install -y iproute2 && git config --global --add safe.directory "$PWD"
-      - name: Make room on the runner's disk
-        if: runner.environment == 'github-hosted'
-        run: cd /runner/usr && rm -rf local/.ghcup local/lib/android share/dotnet share/swift && df -h .
-      - name: Lift Ubuntu's restriction of user namespaces, which holds in a container too
-        run: echo 0 > /proc/sys/kernel/apparmor_restrict_unprivileged_userns
+      - uses: ./.github/actions/lab-host
       - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
         with: {path: dist, merge-multiple: true}
       - run: make test-dist

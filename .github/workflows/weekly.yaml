@@ -18,12 +18,8 @@ jobs:
         target:
           - test-all PART=local
           - test-all PART=api-servers
-          - test-all PART=labs
-          - test-all PART=federations
-          - test-all PART=torch-images
-          - test-all PART=torchvision
-          - test-all PART=clinic-lora
           - test-torch
+          - test-newest-flower
           - chaos
           - sequences
           - mutants
@@ -31,7 +27,7 @@ jobs:
           - real-tables
           - flower-examples
     runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
-    # Tests fetch Debian's packages. Labs and small disks need the privileges. Docker in a test cannot keep its layers on an overlay.
+    # Tests fetch Debian's packages. Small disks need the privileges.
     container: {image: "python:3.11-bookworm", options: --init --privileged, volumes: ["/usr:/runner/usr", /tmp]}
     timeout-minutes: 360
     steps:
@@ -74,6 +70,41 @@ jobs:
           name: results-${{ strategy.job-index }}
           path: "*-results"
           if-no-files-found: ignore
+
+  clusters:
+    strategy:
+      fail-fast: false
+      matrix:
+        target:
+          - test-all PART=labs
+          - test-all PART=federations
+          - test-all PART=torch-images
+          - test-all PART=torchvision
+          - test-all PART=clinic-lora
+    runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
+    defaults: {run: {shell: "as-root {0}"}}
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
+        # The tests of upgrades install earlier commits.
+        with: {persist-credentials: false, fetch-depth: 0}
+      - uses: ./.github/actions/lab-host
+      - uses: azure/setup-helm@1a275c3b69536ee54be43f2070a358922e12c8d4 # v4.3.1
+        with: {version: v4.2.0}
+      - uses: azure/setup-kubectl@776406bce94f63e41d621b960d78ee25c8b76ede # v4.0.1
+        with: {version: v1.34.3}
+      # The file for a site takes its Python from conda-forge.
+      - uses: mamba-org/setup-micromamba@add3a49764cedee8ee24e82dfde87f5bc2914462 # v2.0.7
+      # Without cosign, the test of the manual's signatures would be skipped.
+      - uses: sigstore/cosign-installer@faadad0cce49287aee09b3a48701e75088a2c6ad # v4.0.0
+        with: {cosign-release: v3.0.4}
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: ~/.cache/hanse/lab/v1.*
+          key: clusters-${{ strategy.job-index }}-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
+      # With CI=true, each week would have the same seed. A part that cannot run here fails all the same.
+      - run: CI=false make ${{ matrix.target }}
+        env: {HANSE_TEST_HUGGING_FACE: "1"}
 
   vulnerabilities:
     strategy:

@@ -7,6 +7,7 @@ unpacked from Debian packages, and nothing is installed.
 from __future__ import annotations
 
 import os
+import platform
 import re
 import subprocess
 from collections.abc import Callable, Iterator
@@ -80,6 +81,8 @@ def debian(mmdebstrap: Path, place: Path) -> Path:
     kept, file = CACHE / "debian-bookworm.tar", place / "debian.tar"
     if not kept.exists():
         sources = [*Path("/etc/apt").glob("sources.list"), *Path("/etc/apt/sources.list.d").glob("debian.*")]
+        if platform.freedesktop_os_release()["ID"] != "debian":
+            sources = []  # mmdebstrap then takes Debian's own mirror
         run(mmdebstrap, "--variant=apt", "--include=passwd", "bookworm", file, *sources)
         image = archive.Image(
             reference="localhost/debian:bookworm-slim",

@@ -63,8 +63,8 @@ def test_nothing_is_published_before_the_tests_have_passed() -> None:
 
 
 def test_actions_are_pinned_by_commit() -> None:
-    for workflow in WORKFLOW.parent.glob("*.yaml"):
-        for action in re.findall(r"uses: (.*)", workflow.read_text()):
+    for workflow in WORKFLOW.parents[1].rglob("*.yaml"):
+        for action in re.findall(r"uses: ([^.].*)", workflow.read_text()):
             assert re.fullmatch(r"\S+@[0-9a-f]{40} # v[\d.]+", action), workflow
 
 

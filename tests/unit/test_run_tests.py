@@ -109,9 +109,30 @@ def test_the_workflow_for_pull_requests_runs_all_lanes() -> None:
     assert set(tool.LANES) <= {word for command in commands for word in command.partition("make ")[2].split()}
 
 
+def test_no_job_starts_clusters_in_a_container() -> None:
+    with_clusters = (
+        "test-kubernetes",
+        "test-dist",
+        "release-check",
+        "PART=labs",
+        "PART=federations",
+        "--on kind",
+    )
+    for workflow in (ROOT / ".github/workflows").glob("*.yaml"):
+        for name, job in yaml.safe_load(workflow.read_text())["jobs"].items():
+            assert "container" not in job or not any(word in str(job) for word in with_clusters), name
+
+
+def test_a_job_types_the_readmes_command_for_kind() -> None:
+    (command,) = (
+        line for line in (ROOT / "README.md").read_text().splitlines() if "--on kind --edges" in line
+    )
+    assert command.strip() in (ROOT / ".github/workflows/pull-request.yaml").read_text()
+
+
 def test_the_weekly_jobs_run_each_part_of_all_tests_once() -> None:
     jobs = yaml.safe_load((ROOT / ".github/workflows/weekly.yaml").read_text())["jobs"]
-    targets = jobs["make"]["strategy"]["matrix"]["target"]
+    targets = [target for job in ("make", "clusters") for target in jobs[job]["strategy"]["matrix"]["target"]]
     names = [target.partition("PART=")[2] for target in targets if target.startswith("test-all")]
     whole = tool.plan(tool.Findings(), everything=True)
     assert tuple(part for name in names for part in parts_of(tool.select_part(whole, name))) == parts_of(
