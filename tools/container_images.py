@@ -4,14 +4,13 @@ from __future__ import annotations
 
 import argparse
 import os
-import platform
 import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
 
 from federation.system.version import VERSION
-from hanse.distribution import images
+from hanse.distribution import image_tags, images
 from hanse.distribution.images import with_docker
 from tools import releasing
 
@@ -35,6 +34,11 @@ def run(command: Sequence[str], advice: str) -> None:
         sys.exit(f"{command[0]} {command[1]} failed; {advice}")
 
 
+def read_platform(engine: str, image: str) -> str:
+    command = [engine, "image", "inspect", "--format", "{{.Os}}/{{.Architecture}}", image]
+    return subprocess.check_output(command, text=True).strip()
+
+
 def main(arguments: Sequence[str] | None = None) -> None:
     parser = argparse.ArgumentParser(prog="make images", description=__doc__)
     parser.add_argument("--registry", type=releasing.registry_of, required=True, help="HOST/PATH")
@@ -47,6 +51,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     )
     parser.add_argument("--platform", default="", help="such as linux/amd64 (default: this machine's)")
     options = parser.parse_args(arguments)
+    if options.platform and not all(entry.startswith("linux/") for entry in options.platform.split(",")):
+        parser.error("--platform: want linux/ARCHITECTURE, such as linux/amd64")
     engine, host = find_engine(), options.registry.partition("/")[0]
     names = {target: f"{options.registry}/{target}:{VERSION}" for target in options.targets}
     for target, name in names.items():
@@ -54,10 +60,25 @@ def main(arguments: Sequence[str] | None = None) -> None:
         _, *building, context = with_docker.build_command(target, name, releasing.ROOT)
         for_nodes = ["--platform", options.platform] if options.platform else []
         run([engine, *building, *for_nodes, context], "the lines above have the reason")
-        run([engine, "push", name], f"if the registry needs a password, first run: {engine} login {host}")
-    print("pushed", *names.values(), sep="\n  ")
-    if not options.platform and platform.machine() != "x86_64":
-        print("They are for this machine's processor. For x86 nodes, add: ARGS='--platform linux/amd64'")
+    platforms = options.platform or read_platform(engine, names[options.targets[0]])
+    tag = image_tags.compute(entry.split("/")[1] for entry in platforms.split(","))
+    for target, name in names.items():
+        unique_name = f"{options.registry}/{target}:{tag}"
+        run([engine, "tag", name, unique_name], "the lines above have the reason")
+        for pushed in (unique_name, name):
+            run(
+                [engine, "push", pushed],
+                f"if the registry needs a password, first run: {engine} login {host}",
+            )
+    print("pushed", *(f"{options.registry}/{target}:{tag}" for target in names), sep="\n  ")
+    if not options.platform and "amd64" not in platforms:
+        print(f"They are for {platforms}. For x86 nodes, add: ARGS='--platform linux/amd64'")
+    if not set(images.DEFAULT) <= names.keys():
+        print(
+            f"Name them with this tag. `make install` takes it only with all of: {' '.join(images.DEFAULT)}"
+        )
+        return
+    image_tags.save_pushed(options.registry, tag)
     print(f"Next: make install REGISTRY={options.registry}")
 
 

@@ -67,11 +67,9 @@ def closure(names: Iterable[str], without: Iterable[str], lists: Path) -> list[s
 
 def parse_closure(text: str) -> set[str]:
     """Return the real packages in the output of `apt-cache depends --recurse`: lines that are not
-    indented.
+    indented. Those of the machine's foreign architectures, such as `libc6:i386`, are left out.
     """
-    return {
-        line.strip() for line in text.splitlines() if re.fullmatch(r"[a-z0-9][a-z0-9+.-]*(:[a-z0-9]+)?", line)
-    }
+    return {line.strip() for line in text.splitlines() if re.fullmatch(r"[a-z0-9][a-z0-9+.-]*", line)}
 
 
 def download(names: Sequence[str], directory: Path, lists: Path) -> list[Package]:

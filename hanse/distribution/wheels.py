@@ -42,6 +42,7 @@ def install(lock: str, directory: Path, python: str, on_progress: cache.Progress
                 text=True,
             )
             if done.returncode == 0:
+                _forget_scripts(directory)
                 return
             last_error = (done.stderr.strip().splitlines() or [""])[-1]
             on_progress(f"{Path(command[0]).name} did not manage: {last_error}")
@@ -52,23 +53,11 @@ def install(lock: str, directory: Path, python: str, on_progress: cache.Progress
     )
 
 
-def compile_all(directory: Path, prefix: str, python: str) -> None:
-    """Compile the modules under `directory`, whose path in the image is `prefix`. A read-only image cannot do
-    it later.
-
-    This needs a Python with the same minor version. Otherwise nothing is compiled, and the image starts more
-    slowly.
-    """
-    if python != "{}.{}".format(*sys.version_info[:2]):
-        return
-    subprocess.run(
-        [
-            *interpreter.command("compileall"), "-q", "-j", "0", "--invalidation-mode", "unchecked-hash",
-            "-s", str(directory), "-p", prefix, str(directory),
-        ],
-        stdout=subprocess.DEVNULL,
-        stderr=subprocess.DEVNULL,
-    )  # fmt: skip  # its exit status counts templates that are not meant to be compiled
+def _forget_scripts(directory: Path) -> None:
+    """Remove scripts from the packages' lists of files. Their hashes depend on the path of this Python."""
+    for record in directory.glob("*.dist-info/RECORD"):
+        lines = record.read_bytes().splitlines(keepends=True)
+        record.write_bytes(b"".join(line for line in lines if not line.lstrip(b"./").startswith(b"bin/")))
 
 
 def _installers(directory: Path, python: str) -> Iterable[list[str]]:
@@ -77,7 +66,7 @@ def _installers(directory: Path, python: str) -> Iterable[list[str]]:
     if uv:
         yield [
             uv, "pip", "install", "--quiet", "--target", str(directory), "--no-deps",
-            "--only-binary", ":all:",
+            "--only-binary", ":all:", "--python", sys.executable,
             "--python-version", python, "--link-mode", "copy",
             "--python-platform", _PLATFORMS.get(platform.machine(), "linux"),
         ]  # fmt: skip

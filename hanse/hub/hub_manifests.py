@@ -16,6 +16,7 @@ from federation.api import cluster, crds, meta, service, training
 from federation.trust import identity
 from federation.wire import addresses
 from hanse.api_server import kube_api
+from hanse.distribution import image_tags
 from hanse.hub import invitations
 from hanse.installed import manifest_files
 from hanse.session.errors import Refused
@@ -51,8 +52,10 @@ class Options:
     service_annotations: Mapping[str, str] = dataclasses.field(default_factory=dict)
     pull_secret: str = ""
     trust_domain: str = ""
+    image_tag: str = ""
 
     def __post_init__(self) -> None:
+        image_tags.check(self.image_tag)
         if self.registry and not _REGISTRY.fullmatch(self.registry):
             raise Refused(
                 f"--registry {self.registry[:80]!r}: want a host and path, such as ghcr.io/you/hanse"
@@ -80,6 +83,10 @@ class Installed:
     deployment: Manifest | None = None
     service: Manifest | None = None
     settings: Mapping[str, Any] | None = None
+
+    @property
+    def image(self) -> str:
+        return invitations.read_image(self.deployment) if self.deployment else ""
 
 
 def setup() -> list[Manifest]:
@@ -120,7 +127,7 @@ def settings_of(options: Options, installed: Installed) -> dict[str, Any]:
 
 def programs(options: Options, installed: Installed) -> list[Manifest]:
     """Return the objects that follow `setup`, in the order in which they are applied. Raises: Refused."""
-    images = manifest_files.release_images(registry_of(options, installed))
+    images = manifest_files.release_images(registry_of(options, installed), options.image_tag)
     objects = [
         manifest_files.with_images(manifest, images) for manifest in manifest_files.read("hub", "base")
     ]

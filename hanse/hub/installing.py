@@ -6,12 +6,13 @@ import asyncio
 import dataclasses
 from collections.abc import Sequence
 
-from federation.api import conditions, server_pods
-from federation.kube import client, stores
+from federation.api import conditions, images, sentences, server_pods
+from federation.kube import client, errors, stores
 from federation.wire import addresses
 from hanse.api_server import kube_api
+from hanse.distribution import image_tags
 from hanse.edge.membership import api_server_ports, applying, checks
-from hanse.hub import hub_manifests, hub_settings, invitations, pull_secrets, teams
+from hanse.hub import hub_manifests, hub_settings, invitations, overlays, pull_secrets, teams
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
@@ -20,16 +21,21 @@ POLL_SECONDS = 1.0
 
 _PODS = ",".join(f"{key}={value}" for key, value in addresses.HUB_PODS.items())
 _LEADERS = f"{_PODS},hanse.dev/leader=true"
+_ARCHITECTURE_LABEL = "kubernetes.io/arch"
 _HELM_RELEASE = "meta.helm.sh/release-name"
 
 
 @dataclasses.dataclass(frozen=True)
 class Hub:
-    """A hub that runs. address: HOST:PORT for edges; empty while its Service has none."""
+    """A hub that runs. address: HOST:PORT for edges; empty while its Service has none.
+
+    new_tag: of its images, if this installation has changed it to another than the version's.
+    """
 
     registry: str
     address: str
     is_new: bool
+    new_tag: str = ""
 
 
 async def install(
@@ -41,10 +47,14 @@ async def install(
     if login is not None and not options.pull_secret:
         names = hub_settings.kubernetes_setting(installed.settings or {}, "image_pull_secrets")
         options = dataclasses.replace(options, pull_secret=names[0] if names else pull_secrets.DEFAULT_NAME)
+    registry = hub_manifests.registry_of(options, installed)
+    options = dataclasses.replace(
+        options, image_tag=options.image_tag or _choose_tag(session, registry, installed)
+    )
     setup, programs = hub_manifests.setup(), hub_manifests.programs(options, installed)
     await _check(api, options, installed, [*setup, *programs], has_login=login is not None)
+    await _check_architecture(session, options.image_tag, registry)
 
-    registry = hub_manifests.registry_of(options, installed)
     session.reporter.progress(f"applying the hub's objects, with the images of {registry}")
     for manifest in setup:
         await applying.apply(api, manifest)
@@ -65,7 +75,47 @@ async def install(
         address = await invitations.external_address(api, NAMESPACE, session.note)
     except Refused:
         address = ""
-    return Hub(registry, address, is_new=installed.deployment is None)
+    new_tag = "" if options.image_tag == images.tag_of(installed.image) else options.image_tag
+    return Hub(registry, address, is_new=installed.deployment is None, new_tag=new_tag)
+
+
+def _choose_tag(session: Session, registry: str, installed: hub_manifests.Installed) -> str:
+    """Return the tag that this clone has pushed, or else the installed one. Empty: the version's."""
+    if pushed := image_tags.load_pushed(registry):
+        if image_tags.is_of_this_source(pushed):
+            return pushed
+        session.note(
+            f"this clone has changed; to install its code, first run `make images REGISTRY={registry}`"
+        )
+    if installed.deployment and invitations.registry_of(installed.deployment) == registry:
+        return image_tags.keep_build(images.tag_of(installed.image))
+    return image_tags.keep_build(pushed)
+
+
+async def _check_architecture(session: Session, tag: str, registry: str) -> None:
+    """Raise Refused if no node can run the images."""
+    built = image_tags.read_architectures(tag)
+    if not built:
+        session.reporter.progress(
+            "the images' architecture is not checked, because their tag does not name it"
+        )
+        return
+    try:
+        nodes = (await session.api.list("Node")).items
+    except errors.Forbidden:
+        session.note("the images' architecture is not checked, because you may not list nodes")
+        return
+    present = {(node["metadata"].get("labels") or {}).get(_ARCHITECTURE_LABEL, "") for node in nodes} - {""}
+    others = sorted(present - set(built))
+    if not others:
+        return
+    fact = f"the images are for {' and '.join(built)}"
+    if present.isdisjoint(built):
+        raise Refused(
+            f"{fact}, and the nodes have {' and '.join(others)}; first run "
+            f"`make images REGISTRY={registry} ARGS='--platform linux/{others[0]}'`"
+        )
+    session.note(f"{fact}, so keep Hanse's pods off the nodes with {' and '.join(others)} by a nodeSelector")
 
 
 async def _find(api: client.Client) -> hub_manifests.Installed:
@@ -90,6 +140,14 @@ async def _check(
         raise Refused("Helm has installed this hub; change or upgrade it with `helm upgrade`")
     if denied := await checks.not_permitted(api, manifests):
         raise Refused(denied)
+    if lost := await overlays.list_lost_settings(
+        api, hub_manifests.registry_of(options, installed), installed
+    ):
+        raise Refused(
+            f"nothing was changed: this hub has settings that `hanse install` would drop "
+            f"({sentences.listed(lost, 5)}); "
+            "upgrade it with your overlay or file, as docs/operate/backup-upgrade.md shows"
+        )
     domain = hub_manifests.settings_of(hub_manifests.Options(), installed).get("trust_domain")
     if options.trust_domain not in ("", domain) and await _exists(api, "Secret", invitations.CA_SECRET):
         raise Refused(

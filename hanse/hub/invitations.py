@@ -13,9 +13,11 @@ from typing import Any
 
 from coordinator.operator.enrollment import token_secrets, tokens
 from federation.api import cluster as cluster_api
+from federation.api import images
 from federation.kube import client, errors
 from federation.wire import addresses, name_resolution
 from hanse.api_server import kube_api, lab_addresses
+from hanse.distribution import image_tags
 from hanse.edge.membership import edge_manifests, joining
 from hanse.hub import ca_state
 from hanse.installed import manifest_files
@@ -48,24 +50,26 @@ class UntrustedAddress(Refused):
         super().__init__(f"{self.CAUSE}; {self.NEXT_STEP}")
 
 
-def command_line(hub: str, token: str, ca_hash: str, cluster: str, registry: str = "") -> str:
+def command_line(hub: str, token: str, ca_hash: str, cluster: str, registry: str = "", tag: str = "") -> str:
     """Return the command with which an edge joins. It contains `registry` only if that differs from the
     release's.
     """
     place = f" --registry {registry}" if registry else ""
+    if tag:
+        place += f" --image-tag {tag}"
     return f"hanse join {hub} --token {token} --ca-hash {ca_hash} --name {cluster or 'NAME'}{place} --apply"
+
+
+def read_image(deployment: client.Object) -> str:
+    containers = deployment["spec"]["template"]["spec"]["containers"]
+    return next((container["image"] for container in containers if container["name"] == "coordinator"), "")
 
 
 def registry_of(deployment: client.Object) -> str:
     """Return the registry of the hub's own images; empty for the release's registry, or if the image has
     another name.
     """
-    images = [
-        container["image"]
-        for container in deployment["spec"]["template"]["spec"]["containers"]
-        if container["name"] == "coordinator"
-    ]
-    place, _, name = (images or [""])[0].partition("@")[0].rpartition("/")
+    place, _, name = read_image(deployment).partition("@")[0].rpartition("/")
     released = manifest_files.release_images()["hanse/coordinator"].rpartition("/")[0]
     return place if name.partition(":")[0] == "coordinator" and place != released else ""
 
@@ -237,7 +241,9 @@ async def create(
     if cluster and await _is_connected(api, cluster):
         session.note(f"{cluster} is connected; another cluster that joins with this token replaces it")
     registry = registry_of(deployment) if deployment else ""
-    command = command_line(address, token.text, ca_hash, cluster, registry)
+    tag = images.tag_of(read_image(deployment)) if deployment else ""
+    build_tag = tag if image_tags.read_architectures(tag) else ""
+    command = command_line(address, token.text, ca_hash, cluster, registry, build_tag)
     return Invitation(record, token.text, address, ca_hash, command)
 
 

@@ -47,10 +47,11 @@ def ordered(manifests: list[Manifest]) -> list[Manifest]:
     return sorted(manifests, key=lambda manifest: _ORDER.index(manifest["kind"]))
 
 
-def release_images(registry: str | None = None) -> dict[str, str]:
-    """Return the release's images by their short names, such as hanse/client."""
+def release_images(registry: str | None = None, tag: str = "") -> dict[str, str]:
+    """Return the release's images by their short names, such as hanse/client. tag: replaces theirs."""
     release = kustomization("release")
-    return {entry["name"]: reference(entry, registry) for entry in release["images"]}
+    replaced = {"newTag": tag, "digest": ""} if tag else {}
+    return {entry["name"]: reference(entry | replaced, registry) for entry in release["images"]}
 
 
 def reference(entry: Mapping[str, str], registry: str | None) -> str:

@@ -25,8 +25,10 @@ class Lab(abc.ABC):
         """Refuse what `up` would refuse at once. It creates nothing. Raises: LabError."""
         if problem := self.missing():
             raise interface.LabError(problem)
-        if self._state.check(plan, self.provider) is not interface.Phase.UP:
+        is_new = self._state.check(plan, self.provider) is not interface.Phase.UP
+        if is_new:
             self._check_version(plan)
+        self._check_machine(plan, is_new=is_new)
 
     def up(self, plan: interface.LabSpec, progress: interface.Progress) -> None:
         """Create the lab, or its missing parts, and wait until every node is ready.
@@ -36,7 +38,9 @@ class Lab(abc.ABC):
         if problem := self.missing():
             raise interface.LabError(problem)
         with self._state.locked():
-            self._up(plan, self._state.check(plan, self.provider), progress)
+            phase = self._state.check(plan, self.provider)
+            self._check_machine(plan, is_new=phase is not interface.Phase.UP)
+            self._up(plan, phase, progress)
 
     def down(self, progress: interface.Progress) -> bool:
         """Delete everything that the lab has created, in any state. Return False if there was nothing."""
@@ -90,6 +94,10 @@ class Lab(abc.ABC):
 
         Raises: LabError if this provider has no such Kubernetes.
         """
+
+    @abc.abstractmethod
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
+        """Raise LabError with the remedy if the machine's limits or cgroups would stop these clusters."""
 
     @abc.abstractmethod
     def cut(self, edge: str) -> None:

@@ -18,6 +18,8 @@ from federation.system import operating_system
 from hanse.distribution import cache
 from hanse.lab import choose, interface, programs, state
 from hanse.lab.bare import provider, system
+from hanse.lab.kind import provider as kind_provider
+from hanse.lab.kind import requirements
 
 PROCESSES, CLUSTERS = "hanse simulate", "hanse lab, and simulate --on"
 PROCESSES_BYTES = 64 * 1024**2
@@ -55,11 +57,30 @@ def run_checks(variables: Mapping[str, str] = os.environ) -> list[Check]:
             checks.append(Check("programs", CLUSTERS, passed=False, finding="none", to_do=str(error)))
     room = CLUSTER_BYTES * CLUSTERS_OF_A_LAB
     checks.append(disk("the lab's cache", CLUSTERS, CLUSTER_BYTES, cache.directory(variables)))
+    if not missing[interface.Provider.KIND]:
+        return checks + _check_docker(has_stock_image=not variables.get("HANSE_NODE_IMAGE"))
     checks.append(disk("clusters", CLUSTERS, room, state.home(variables)))
     if operating_system.is_linux():
-        needed = provider.INOTIFY_INSTANCES * CLUSTERS_OF_A_LAB
-        checks.append(inotify(system.inotify_room(needed), system.inotify_limit()))
+        per_node = system.count_inotify_per_node()
+        checks.append(
+            inotify(system.inotify_room(per_node * CLUSTERS_OF_A_LAB), system.inotify_limit(), per_node)
+        )
+    if not missing[interface.Provider.BARE]:
+        try:
+            system.check_cgroups()
+        except interface.LabError as error:
+            checks.append(Check("cgroups", CLUSTERS, passed=False, finding="not usable", to_do=str(error)))
     return checks
+
+
+def _check_docker(*, has_stock_image: bool) -> list[Check]:
+    findings = requirements.check(
+        kind_provider.inspect_engine(), CLUSTERS_OF_A_LAB, has_stock_image=has_stock_image
+    )
+    return [
+        Check(finding.name, CLUSTERS, not finding.remedy, finding.text, finding.remedy)
+        for finding in findings
+    ]
 
 
 def python(version: Sequence[int]) -> Check:
@@ -116,10 +137,12 @@ def disk(purpose: str, wanted_for: str, needed_bytes: int, directory: Path) -> C
     )
 
 
-def inotify(room: int, limit: int) -> Check:
+def inotify(room: int, limit: int, per_node: int) -> Check:
     """Check the inotify instances. kubelets need them to watch files, and their number per user
     is limited.
     """
-    to_do = provider.too_few_instances(room, CLUSTERS_OF_A_LAB, limit)
-    finding = f"enough for a hub and three edges, of {limit}" if not to_do else f"{room} left of {limit}"
+    to_do = provider.too_few_instances(room, CLUSTERS_OF_A_LAB, limit, per_node)
+    finding = (
+        f"enough for a bare lab with three edges, of {limit}" if not to_do else f"{room} left of {limit}"
+    )
     return Check("inotify", CLUSTERS, not to_do, finding, to_do)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import base64
 import json
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -11,8 +12,11 @@ import pytest
 from typer import testing
 
 from federation.system.version import VERSION
+from hanse.distribution import image_tags
+from hanse.edge.membership import installed, joining
 from hanse.hub import hub_manifests
 from tests.fakes import controlplane, kubectl, terminal
+from tools import container_images
 
 pytestmark = pytest.mark.controlplane
 
@@ -174,3 +178,58 @@ def test_it_takes_over_a_hub_from_the_file_with_its_patched_node_port(cluster: t
         f"own.example/hanse/coordinator:{VERSION}",
         {"memory": "3Gi"},
     )
+
+
+def test_it_refuses_to_drop_the_settings_of_an_overlay(cluster: terminal.Terminal) -> None:
+    for directory in ("setup", "lab"):
+        applied = kubectl.run(
+            "apply", "--server-side", "-k", str(HUB / directory), kubeconfig=cluster.kubeconfig
+        )
+        assert applied.returncode == 0
+    before = cluster.get("Deployment", *COORDINATOR)
+    refused = install(cluster)
+    assert (
+        refused.exit_code == 2 and "containers[coordinator].env[HANSE_AGGREGATOR_IMAGES])" in refused.stderr
+    )
+    assert cluster.get("Deployment", *COORDINATOR) == before
+
+
+def test_images_for_another_architecture_are_refused_and_corrected_ones_arrive(
+    cluster: terminal.Terminal, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "docker").write_text(f'#!/bin/sh\necho "$*" >> {tmp_path}/calls\necho linux/arm64\n')
+    (tmp_path / "docker").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=os.pathsep)
+    monkeypatch.setattr(image_tags, "RECORDS", tmp_path / "records")
+    node = {"name": "one", "labels": {"kubernetes.io/arch": "amd64"}}
+    cluster.put({"apiVersion": "v1", "kind": "Node", "metadata": node})
+    registry = ("--registry", "own.example/hanse")
+
+    def read_image() -> str:
+        return cluster.get("Deployment", *COORDINATOR)["spec"]["template"]["spec"]["containers"][0]["image"]
+
+    container_images.main(registry)
+    assert "--platform linux/amd64" in install(cluster, *registry).stderr
+    assert cluster.get("Namespace", NAMESPACE) is None
+    container_images.main([*registry, "--platform", "linux/amd64"])
+    install(cluster, *registry)
+    image = read_image()
+    assert image.endswith("-amd64") and f"push {image}" in (tmp_path / "calls").read_text()
+
+    monkeypatch.setattr(image_tags, "RECORDS", tmp_path / "another machine")
+    install(cluster)
+    assert read_image() == image
+
+
+BUILD, NEXT_BUILD = (f"{VERSION}-{digit * 12}-amd64" for digit in "12")
+
+
+@pytest.mark.parametrize(
+    ("before", "option", "after"),
+    [(BUILD, "", BUILD), (BUILD, NEXT_BUILD, NEXT_BUILD), (f"0.1.0-{'1' * 12}-amd64", "", VERSION)],
+)
+def test_an_edge_keeps_its_build_until_it_gets_another(before: str, option: str, after: str) -> None:
+    settings = {"enrollment_address": "hub.example:443", "ca_pin": f"sha256:{'5c' * 32}", "cluster": "kiel"}
+    agent = installed.Installed(settings, "own.example/hanse", has_joined=True, version=before)
+    text = json.dumps(joining.plan(joining.Request(image_tag=option), agent).manifests)
+    assert all(f'"own.example/hanse/{name}:{after}"' in text for name in ("edge-agent", "client"))

@@ -65,6 +65,13 @@ def join(
             help="The registry with the images, such as localhost/hanse (default: that of this version).",
         ),
     ] = None,
+    image_tag: Annotated[
+        str,
+        typer.Option(
+            metavar="TAG",
+            help="The images' tag (default: the installed build of this version, or the version).",
+        ),
+    ] = "",
     client_state: Annotated[
         edge_manifests.ClientState | None,
         typer.Option(
@@ -148,6 +155,7 @@ def join(
     if machine or foreground or on_machine:
         for_clusters = {
             "--registry": registry,
+            "--image-tag": image_tag,
             "--client-state": client_state,
             "--storage-class": storage_class,
             "--pull-secret": pull_secret,
@@ -179,6 +187,7 @@ def join(
         labels=None if labels is None else parsed_labels(labels),
         namespace=namespace,
         registry=registry,
+        image_tag=image_tag,
         client_state=client_state,
         storage_class=storage_class,
         proxy=proxy,

@@ -18,6 +18,12 @@ def install(
     registry: Annotated[
         str, typer.Option(metavar="HOST/PATH", help="Where `make images` has pushed the images.")
     ] = "",
+    image_tag: Annotated[
+        str,
+        typer.Option(
+            metavar="TAG", help="The images' tag (default: what `make images` has pushed from this clone)."
+        ),
+    ] = "",
     registry_user: Annotated[
         str,
         typer.Option(
@@ -68,6 +74,7 @@ def install(
         dict(map(_annotation, service_annotation or ())),
         pull_secret,
         trust_domain,
+        image_tag,
     )
     login = pull_secrets.Login(registry_user, _read_password(registry_user)) if registry_user else None
     session = options.session()
@@ -82,6 +89,10 @@ def install(
         text = f"edges reach it at {hub.address}; invite one with `{invite}`"
     else:
         text = f"edges reach it at {hub.address}"
+    if hub.new_tag and not hub.is_new:
+        session.note(
+            f"to give an edge these images, its owner runs `hanse join --image-tag {hub.new_tag} --apply`"
+        )
     document = {"version": VERSION, "registry": hub.registry, "hub": hub.address or None}
     output.result(form, f"the hub runs Hanse {VERSION}, and {text}", document)
 

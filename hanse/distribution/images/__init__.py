@@ -15,7 +15,6 @@ from __future__ import annotations
 import hashlib
 import json
 import os
-import shutil
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -79,7 +78,7 @@ def ready(
     models: Sequence[Path] = (),
     variables: Mapping[str, str] = os.environ,
 ) -> tuple[Path, dict[str, str]]:
-    """Build these images, with Docker where no Debian packages fit. Return one archive with all, and
+    """Build these images, with Docker wherever it can build them. Return one archive with all, and
     their names by target.
 
     models: see `build`.
@@ -87,12 +86,16 @@ def ready(
     Raises: ImagesMissing with a sentence; ValueError for a target that there is not.
     """
     root = cache.directory(variables) / "images"
-    if not layers.without_packages(root) or shutil.which("docker") is None:
-        built = build(targets, on_progress, models=models, variables=variables)
-        return together(built), {image.target: image.name for image in built}
     names = {name: reference(_target(name), VERSION) for name in targets}
-    with cache.locked(root, LOCK, on_progress):
-        return with_docker.archive(names, root, on_progress, models), names
+    if with_docker.is_available():
+        try:
+            with cache.locked(root, LOCK, on_progress):
+                return with_docker.archive(names, root, on_progress, models), names
+        except ImagesMissing as error:  # as without BuildKit, or without a way to the base image's registry
+            if layers.without_packages(root):
+                raise
+            on_progress(f"{error}; building from this machine's packages instead")
+    return together(build(names, on_progress, models=models, variables=variables)), names
 
 
 def build(

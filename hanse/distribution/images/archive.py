@@ -11,6 +11,7 @@ import hashlib
 import io
 import json
 import shutil
+import stat
 import tarfile
 import tempfile
 from collections.abc import Mapping, Sequence
@@ -189,7 +190,7 @@ def pack(root: Path, path: Path, prefix: str = "") -> None:
             member = tar.gettarinfo(member_path, arcname=str(Path(prefix) / member_path.relative_to(root)))
             if not (member.isreg() or member.isdir() or member.issym() or member.islnk()):
                 continue
-            member.mtime = 0
+            member.mtime, member.mode = 0, _normalise_mode(member)
             member.uid = member.gid = 0
             member.uname = member.gname = ""
             if member.isreg():
@@ -197,6 +198,15 @@ def pack(root: Path, path: Path, prefix: str = "") -> None:
                     tar.addfile(member, file)
             else:
                 tar.addfile(member)
+
+
+def _normalise_mode(member: tarfile.TarInfo) -> int:
+    """Return a mode that does not depend on the umask. Pods do not run as root, and must read each file."""
+    if member.issym():
+        return 0o777
+    if member.isdir():
+        return 0o1777 if member.mode & stat.S_ISVTX else 0o755
+    return 0o755 if member.mode & stat.S_IXUSR else 0o644
 
 
 def file_digest(path: Path) -> str:

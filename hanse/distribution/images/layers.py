@@ -21,12 +21,12 @@ from federation.apps import contents
 from federation.system.version import VERSION
 from hanse.apps import image_locks
 from hanse.distribution import cache, debian, processors, source, wheels
-from hanse.distribution.images import archive
+from hanse.distribution.images import archive, bytecode
 from hanse.distribution.images.sbom import Component, distributions
 from hanse.distribution.images.targets import ENVIRONMENT, MODELS, PROGRAMS, USER, Layer, site_packages
 from hanse.installed import bundled
 
-RECIPE = "2"
+RECIPE = "3"
 """Increase this when the way in which layers are made changes, so that cached ones are not used."""
 KEPT = 6
 """How many versions of a layer stay in the cache, for several checkouts."""
@@ -131,6 +131,8 @@ class Builder:
             return builders[layer]() if layer in builders else self._wheels(layer, *_WHEELS[layer])
         except (debian.PackagesMissing, wheels.WheelsMissing, processors.Unsupported) as failure:
             raise ImagesMissing(str(failure)) from failure
+        except subprocess.CalledProcessError as failure:
+            raise ImagesMissing(f"The layer {layer} cannot be built: {failure}") from failure
 
     def _base(self) -> BuiltLayer:
         key = _key(PACKAGES, NOT_IN_IMAGES, DROPPED, processors.architecture())
@@ -150,7 +152,7 @@ class Builder:
             _settle(root, packages)
             python = next(root.glob("usr/bin/python3.[0-9]*")).name.removeprefix("python")
             _lay_out(root, python)
-            wheels.compile_all(root / f"usr/lib/python{python}", f"/usr/lib/python{python}", python)
+            bytecode.compile_all(root / f"usr/lib/python{python}", f"/usr/lib/python{python}", root)
             archive.pack(root, scratch / "layer.tar")
             return [Component("deb", package.name, package.version) for package in packages]
 
@@ -161,6 +163,12 @@ class Builder:
         debs = {component.name for component in self._base().components}
         versions = sorted(name for name in debs if name.startswith("python3.") and name.count("-") == 0)
         return versions[-1].removeprefix("python")
+
+    def _unpack_base(self, scratch: Path) -> Path:
+        base = scratch / "base"
+        base.mkdir()
+        subprocess.run(["tar", "-xf", self._base().file.path, "-C", base], check=True)
+        return base
 
     def _pretrained(self) -> BuiltLayer:
         # Hugging Face names each file in `blobs` after its content.
@@ -195,7 +203,7 @@ class Builder:
                 _trust(roots, root)
             for pattern in (*unused, *DROPPED_OF_WHEELS):
                 _remove(target, pattern)
-            wheels.compile_all(target, f"/{place}", python)
+            bytecode.compile_all(target, f"/{place}", self._unpack_base(scratch))
             archive.pack(root, scratch / "layer.tar")
             return distributions(target)
 
@@ -225,7 +233,7 @@ class Builder:
             rest, root = scratch / Layer.SOURCE, scratch / layer
             source.install(rest / place, rest / PROGRAMS.lstrip("/") / "hanse", f"{PROGRAMS}/python3")
             source.move_edge_part(rest / place, scratch / Layer.EDGE_SOURCE / place)
-            wheels.compile_all(root / place, f"/{place}", python)
+            bytecode.compile_all(root / place, f"/{place}", self._unpack_base(scratch))
             archive.pack(root, scratch / "layer.tar")
             return [Component("pypi", "hanse", VERSION, "Apache-2.0")] if layer is Layer.EDGE_SOURCE else []
 

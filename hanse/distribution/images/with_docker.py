@@ -1,4 +1,4 @@
-"""Build Hanse's images with Docker, for machines without Debian's packages, such as Fedora and macOS."""
+"""Builds Hanse's images from the Dockerfile."""
 
 from __future__ import annotations
 
@@ -19,6 +19,15 @@ ENVIRONMENT = {
     # An attestation makes an image look like one for two platforms, and a node cannot import the second.
     "BUILDX_NO_DEFAULT_ATTESTATIONS": "1",
 }
+ANSWER_SECONDS = 20.0
+
+
+def is_available() -> bool:
+    """Return whether Docker's daemon answers. The command is often there without one."""
+    try:
+        return subprocess.run(["docker", "info"], capture_output=True, timeout=ANSWER_SECONDS).returncode == 0
+    except (OSError, subprocess.TimeoutExpired):
+        return False
 
 
 def build_command(target: str, name: str, context: Path) -> list[str]:

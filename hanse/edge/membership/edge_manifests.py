@@ -180,14 +180,15 @@ def setup(*, namespace: str = NAMESPACE) -> list[Manifest]:
 
 
 def agent(
-    invitation: Invitation, *, namespace: str = NAMESPACE, registry: str | None = None
+    invitation: Invitation, *, namespace: str = NAMESPACE, registry: str | None = None, tag: str = ""
 ) -> list[Manifest]:
     """Return all objects of an agent, in an order in which they can be applied after `setup`.
 
     registry: the registry and path of the images (localhost/hanse); None for the release's own.
+    tag: of the images; empty for the version's.
     """
     base = [
-        manifest_files.with_images(manifest, manifest_files.release_images(registry))
+        manifest_files.with_images(manifest, manifest_files.release_images(registry, tag))
         for manifest in _manifests("base", namespace)
     ]
     for manifest in base:

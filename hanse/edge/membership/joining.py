@@ -15,6 +15,7 @@ from federation.system import version
 from federation.trust import bundle
 from federation.wire import proxies
 from hanse.api_server import kube_api
+from hanse.distribution import image_tags
 from hanse.edge.membership import (
     api_server_ports,
     applying,
@@ -48,6 +49,7 @@ class Request:
     pull_secret: str = ""
     only_invitation: bool = False
     replaces_hub: bool = False
+    image_tag: str = ""
 
 
 class OtherFederation(Refused):
@@ -79,7 +81,7 @@ class JoinPlan:
     @property
     def outcome(self) -> str:
         """What to tell the owner once the agent is connected."""
-        name, before = self.invitation.cluster, self.installation.version
+        name, before = self.invitation.cluster, image_tags.read_version(self.installation.version)
         if not self.invitation.is_member:
             return (
                 f"{name} is connected. If its token did not approve it, the hub's operator does that with "
@@ -176,7 +178,11 @@ def plan(request: Request, installation: installed.Installed) -> JoinPlan:
         manifests = edge_manifests.invitation_manifests(invited, namespace=request.namespace)
     else:
         registry = installation.registry if request.registry is None else request.registry
-        manifests = edge_manifests.agent(invited, namespace=request.namespace, registry=registry)
+        image_tags.check(request.image_tag)
+        kept_tag = image_tags.keep_build(installation.version) if registry == installation.registry else ""
+        manifests = edge_manifests.agent(
+            invited, namespace=request.namespace, registry=registry, tag=request.image_tag or kept_tag
+        )
     return JoinPlan(request, installation, invited, manifests)
 
 

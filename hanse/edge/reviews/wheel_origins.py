@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from federation.api import approvals
+from federation.api import approvals, images
 from federation.apps import lock as locks
 from hanse.apps import stock_images
+from hanse.distribution import image_tags
 from hanse.installed import manifest_files
 
 
@@ -44,7 +45,9 @@ def describe(
 
 def _find_present(installed: approvals.Installed) -> Mapping[str, str]:
     """Return versions by name. This command knows only the image of its own version, in any registry."""
-    stock_image = manifest_files.release_images()["hanse/client"]
+    tag = images.tag_of(installed.image)
+    is_own_build = image_tags.keep_build(tag) and image_tags.is_of_this_source(tag)
+    stock_image = manifest_files.release_images(tag=tag if is_own_build else "")["hanse/client"]
     is_stock = installed.image.rpartition("/")[2] == stock_image.rpartition("/")[2]
     return stock_images.packages() if is_stock else installed.packages
 

@@ -19,11 +19,6 @@ from hanse.lab import base, interface, programs, releases
 from hanse.lab.bare import busybox, components, layout, network, node, system
 from hanse.lab.together import together
 
-INOTIFY_INSTANCES = 13
-"""How many inotify instances one node uses: kubelet seven, the API server three, containerd two, kube-proxy
-one.
-"""
-
 ONE_BY_ONE_BYTES = 2**31
 """Larger images are loaded into one node after the other. Each needs space for their layers while it imports
 them, and then shares them with the others.
@@ -50,12 +45,12 @@ def missing() -> str:
     return ""
 
 
-def too_few_instances(room: int, clusters: int, limit: int) -> str:
+def too_few_instances(room: int, clusters: int, limit: int, per_node: int) -> str:
     """Return why there are not enough inotify instances for this many clusters; empty if there are.
 
     Without them a kubelet starts and then ends with `too many open files`, which does not explain the cause.
     """
-    needed = INOTIFY_INSTANCES * clusters
+    needed = per_node * clusters
     if room >= needed:
         return ""
     enough = -(-(limit + needed - room) // 128) * 128
@@ -83,6 +78,15 @@ class Bare(base.Lab):
         except ValueError as error:
             raise interface.LabError(str(error)) from error
 
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
+        system.check_cgroups()
+        lab = layout.Layout(plan, self._state.directory)
+        starting = sum(node.Node(lab, cluster).first_process() is None for cluster in lab.clusters)
+        per_node = system.count_inotify_per_node()
+        room = system.inotify_room(per_node * starting)
+        if problem := too_few_instances(room, starting, system.inotify_limit(), per_node):
+            raise interface.LabError(problem)
+
     def _up(
         self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress
     ) -> None:
@@ -100,10 +104,6 @@ class Bare(base.Lab):
         shell = busybox.read(lambda text: progress(self.name, text))
         lab = layout.Layout(plan, self._state.directory)
         nodes = [node.Node(lab, cluster) for cluster in lab.clusters]
-        starting = sum(cluster_node.first_process() is None for cluster_node in nodes)
-        room = system.inotify_room(INOTIFY_INSTANCES * starting)
-        if problem := too_few_instances(room, starting, system.inotify_limit()):
-            raise interface.LabError(problem)
         # Write the record first, so that `down` finds everything that is created from here on.
         self._state.write(plan, interface.Provider.BARE, phase or interface.Phase.STARTING)
         self._network(lab, tools, progress)

@@ -20,6 +20,15 @@ from hanse.lab.bare import layout, network
 
 NETNS = Path("/run/netns")
 CGROUPS = Path("/sys/fs/cgroup")
+KUBELET_CONTROLLERS = ("cpu", "cpuset", "memory", "pids")
+LEAVE_ROOT_CGROUP = f"cd {CGROUPS} && mkdir -p init && xargs -rn1 < cgroup.procs > init/cgroup.procs"
+"""With cgroup v2, only the machine's own root may have processes and also delegate controllers."""
+
+INOTIFY_PER_NODE = 13
+"""kubelet uses seven instances, the API server three, containerd two, and kube-proxy one."""
+INOTIFY_OF_CONTAINERS = 12
+"""With cgroup v2, containerd also takes one for each container and sandbox. This is an estimate."""
+
 _PROC = Path("/proc")
 _GONE_SECONDS = 120.0
 
@@ -163,6 +172,11 @@ def inotify_room(needed: int) -> int:
     return len(descriptors)
 
 
+def count_inotify_per_node() -> int:
+    has_cgroup_v2 = (CGROUPS / "cgroup.controllers").exists()
+    return INOTIFY_PER_NODE + (INOTIFY_OF_CONTAINERS if has_cgroup_v2 else 0)
+
+
 def inotify_limit() -> int:
     """Return how many inotify instances a user may have."""
     return int((_PROC / "sys/fs/inotify/max_user_instances").read_text())
@@ -209,8 +223,27 @@ def hierarchies() -> Iterator[Path]:
             yield path
 
 
+def check_cgroups() -> None:
+    """Raise LabError if cgroup v2 cannot give a kubelet its controllers. It changes nothing."""
+    if not (CGROUPS / "cgroup.controllers").exists():
+        return
+    available = (CGROUPS / "cgroup.controllers").read_text().split()
+    if lacking := [name for name in KUBELET_CONTROLLERS if name not in available]:
+        raise interface.LabError(
+            f"a bare lab needs the cgroup controllers {', '.join(lacking)}, and {CGROUPS} lacks them; run it "
+            "outside a container, on a kernel that has them enabled"
+        )
+    is_container = (CGROUPS / "cgroup.type").exists()  # the machine's own root has no such file
+    if is_container and (CGROUPS / "cgroup.procs").read_text():
+        raise interface.LabError(
+            "this container's cgroup has processes, so it cannot delegate controllers to a kubelet; run the "
+            f"lab on the machine itself, or first run `({LEAVE_ROOT_CGROUP})`"
+        )
+
+
 def make_cgroups(cluster: layout.Cluster) -> None:
-    """Create the cluster's control group in every hierarchy. kubelet requires it."""
+    """Create the cluster's control group in every hierarchy. kubelet requires it. Raises: LabError."""
+    check_cgroups()
     for root in hierarchies():
         directory = root
         if (root / "cgroup.controllers").exists():
@@ -228,8 +261,14 @@ def make_cgroups(cluster: layout.Cluster) -> None:
 
 def _delegate(directory: Path) -> None:
     for controller in (directory / "cgroup.controllers").read_text().split():
-        with contextlib.suppress(OSError):  # some controllers, such as rdma, may not exist in a group
+        try:
             (directory / "cgroup.subtree_control").write_text(f"+{controller}")
+        except OSError as error:
+            if controller in KUBELET_CONTROLLERS:
+                raise interface.LabError(
+                    f"{directory} cannot delegate the controller {controller} ({error.strerror}); run the "
+                    "lab as root on the machine itself, or use `--provider kind`"
+                ) from error
 
 
 def remove_cgroups(path: str) -> int:

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import IO
 
 from hanse.lab import base, interface
-from hanse.lab.kind import commands
+from hanse.lab.kind import commands, requirements
 from hanse.lab.kind.commands import Command
 from hanse.lab.together import is_interrupted, together
 
@@ -73,6 +73,10 @@ def _find_engine_fault() -> str:
             "a lab of kind needs Docker, and its daemon cannot be reached: start it, or join the group docker"
         )
     return _ROOTLESS if is_linux and "name=rootless" in info.stdout else ""
+
+
+def inspect_engine() -> requirements.Engine:
+    return requirements.read_engine(run(Command(("docker", "info", "--format", "{{json .}}"))))
 
 
 def _ask_docker(*arguments: str) -> subprocess.CompletedProcess[str]:
@@ -141,6 +145,16 @@ class Kind(base.Lab):
     def _check_version(self, plan: interface.LabSpec) -> None:
         if not plan.node_image:
             commands.node_image(plan.kubernetes)
+
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
+        node_image = plan.node_image if is_new else plan.node_image or self._plan.node_image
+        findings = requirements.check(
+            inspect_engine(), len(plan.clusters), has_stock_image=not node_image, is_new=is_new
+        )
+        if lines := [
+            f"{finding.name}: {finding.text}; {finding.remedy}" for finding in findings if finding.remedy
+        ]:
+            raise interface.LabError("\n  ".join(["this machine cannot run the lab yet:", *lines]))
 
     def _up(
         self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress

@@ -128,5 +128,15 @@ def test_two_commands_install_a_hub_on_kind(
         assert f"the hub runs Hanse {VERSION}, and edges reach it at" in installed
         hub = json.loads(operator.type("make install ARGS='-o json'"))["hub"]
         assert hub.endswith(f":{interface.HUB_NODE_PORT}")
-        invitation = operator.type("hanse token create --cluster zurich")
+        invitation = operator.type("hanse token create --cluster zurich --approve")
         assert f"hanse join {hub} " in invitation and f"--registry localhost:{port}/hanse" in invitation
+
+        # The hub is its own edge. Its node has all images of this version before the code changes.
+        operator.type(re.search(r"hanse join .* --apply", invitation)[0])
+        (clone / "federation" / "changed.py").write_text("print('the changed code')\n")
+        Shell(clone, with_podman).type(build)
+        upgraded = operator.type("make install 2>&1")
+        operator.type(re.search(r"`(hanse join --image-tag .*)`", upgraded)[1])
+        for namespace, program in (("hanse-system", "coordinator"), ("hanse", "agent")):
+            command = f"kubectl -n {namespace} exec deploy/hanse-{program} -- python3 -m federation.changed"
+            assert "the changed code" in operator.type(command)

@@ -416,3 +416,18 @@ def test_only_the_newest_of_a_kind_are_kept(tmp_path: Path) -> None:
     (tmp_path / "other.tar").write_text("x")
     layers.keep_newest(tmp_path, "client.*.tar", 2)
     assert sorted(path.name for path in tmp_path.iterdir()) == ["client.3.tar", "client.4.tar", "other.tar"]
+
+
+@pytest.mark.parametrize("umask", [0o002, 0o027, 0o077])
+def test_a_layers_modes_do_not_depend_on_the_umask(tmp_path: Path, umask: int) -> None:
+    (tmp_path / "root/bin").mkdir(parents=True)
+    for name, mode in (("bin/tool", 0o777), ("bin/notes", 0o666), ("bin", 0o777)):
+        (tmp_path / "root" / name).touch()
+        (tmp_path / "root" / name).chmod(mode & ~umask)
+    archive.pack(tmp_path / "root", tmp_path / "layer.tar")
+    with tarfile.open(tmp_path / "layer.tar") as layer:
+        assert {member.name: member.mode for member in layer} == {
+            "bin": 0o755,
+            "bin/notes": 0o644,
+            "bin/tool": 0o755,
+        }

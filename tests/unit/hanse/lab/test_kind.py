@@ -23,7 +23,7 @@ from hanse.cli.common import output
 from hanse.cli.simulation import lab as command
 from hanse.distribution import images
 from hanse.lab import interface, machine, releases
-from hanse.lab.kind import Kind, commands, missing
+from hanse.lab.kind import Kind, commands, missing, requirements
 from tests.fakes import waiting
 
 HOSPITALS = Path(__file__).parents[4] / "simulations" / "hospitals"
@@ -158,7 +158,8 @@ DOCKER = r"""#!/bin/sh
 echo "docker $*" >> "$CALLS"
 case "$1 $2" in
   "info "*) [ -e "$WORLD/off" ] && exit 1
-    case "$3" in *OperatingSystem*) cat "$WORLD/system" ;; *) echo "28.2.2 $OPTIONS" ;; esac ;;
+    case "$3" in *OperatingSystem*) cat "$WORLD/system" ;; *json*) cat "$WORLD/info" ;;
+      *) echo "28.2.2 $OPTIONS" ;; esac ;;
   "version ") echo "Server: ${ENGINE:-Docker Engine}" ;;
   "inspect "*) [ -e "$WORLD/stopped" ] && running=false || running=true
     echo "{\"Running\": $running, \"StartedAt\": \"2026-12-22T16:00:00.5Z\"}" ;;
@@ -214,6 +215,10 @@ class World:
     def networks(self) -> list[str]:
         return sorted(path.name for path in (self.directory / "networks").iterdir())
 
+    def describe_engine(self, **changes: object) -> None:
+        info = {"KernelVersion": "linuxkit", "CgroupVersion": "2", "MemTotal": 2**34, "DockerRootDir": "/var"}
+        (self.directory / "info").write_text(json.dumps(info | changes))
+
     def calls(self, beginning: str) -> list[str]:
         lines = (self.directory / "calls").read_text().splitlines()
         return sorted(line for line in lines if line.startswith(beginning))
@@ -235,6 +240,9 @@ def world(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> World:
     monkeypatch.setenv("PATH", str(directory / "bin"))  # nothing else, as on Fedora and macOS
     monkeypatch.setenv("CALLS", str(directory / "calls"))
     monkeypatch.setenv("WORLD", str(directory))
+    monkeypatch.setattr(requirements, "DISK_GIB_OF_IMAGES", 0)
+    monkeypatch.setattr(requirements, "DISK_GIB_PER_CLUSTER", 0)
+    World(directory).describe_engine()
     return World(directory)
 
 
@@ -589,3 +597,38 @@ def test_rootless_docker_and_podman_are_named(world: World, monkeypatch: pytest.
     assert "this machine has Podman" in missing()
     (world.directory / "bin" / "docker").rename(world.directory / "bin" / "podman")
     assert "this machine has Podman" in missing()
+
+
+def test_docker_builds_the_images_on_ubuntu_and_its_packages_only_if_that_fails(
+    world: World, tmp_path: Path
+) -> None:
+    for name in ("apt-get", "apt-cache", "dpkg-deb"):
+        (world.directory / "bin" / name).write_text("#!/bin/sh\necho 'Version: 3.12.3-0ubuntu2'\n")
+        (world.directory / "bin" / name).chmod(0o755)
+    variables, lines = {"XDG_CACHE_HOME": str(tmp_path)}, []
+    images.ready(["client"], lines.append, variables=variables)
+    assert len(world.calls("docker build")) == 1
+    (world.directory / "offline").touch()
+    with pytest.raises(images.ImagesMissing, match=r"package sources|run on Linux"):
+        images.ready(["client"], lines.append, variables=variables)
+    assert "no way to the registry; building from this machine's packages instead" in lines[-1]
+
+
+def test_each_lack_of_the_machine_is_named_before_anything_is_built(
+    world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "limit").write_text("128")
+    monkeypatch.setattr(requirements, "INOTIFY_LIMIT", tmp_path / "limit")
+    monkeypatch.setattr(requirements, "DISK_GIB_OF_IMAGES", 2**30)
+    world.describe_engine(KernelVersion=platform.release(), CgroupVersion="1", MemTotal=3 * 2**30)
+    variables = {"XDG_CACHE_HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path)}
+    for line in ("lab up --edges 2", "lab up --load", "doctor"):
+        printed = " ".join(CliRunner().invoke(root.app, line.split(), env=variables).output.split())
+        for remedy in ("max_user_instances=512", "update-grub", "--edges 1", "docker builder prune"):
+            assert remedy in printed, line
+    assert not world.calls("docker build") and not world.networks
+
+    (tmp_path / "limit").write_text("512")
+    monkeypatch.setattr(requirements, "DISK_GIB_OF_IMAGES", 0)
+    with_own_image = ["lab", "up", "--edges", "1", "--node-image", "for-cgroup-v1"]
+    assert CliRunner().invoke(root.app, with_own_image, env=variables).exit_code == 0

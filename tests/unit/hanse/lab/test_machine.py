@@ -52,8 +52,8 @@ def test_room_is_measured_where_it_will_be_needed(tmp_path: Path) -> None:
 
 def test_inotify_is_told_with_the_command_that_raises_it() -> None:
     """As `hanse lab up` tells it."""
-    assert machine.inotify(52, 128).passed
-    assert "sysctl -w fs.inotify.max_user_instances=256" in machine.inotify(10, 128).to_do
+    assert machine.inotify(52, 128, 13).passed
+    assert "sysctl -w fs.inotify.max_user_instances=256" in machine.inotify(10, 128, 13).to_do
 
 
 def test_the_command_says_each_check_and_makes_nothing(
@@ -66,7 +66,8 @@ def test_the_command_says_each_check_and_makes_nothing(
     assert printed.exit_code == 0, printed.output
     checks = {check["name"]: check for check in json.loads(printed.stdout)}
     assert checks["Python"]["ok"]
-    assert {"lab", "programs", "disk for clusters"} <= checks.keys()
+    assert {"lab", "disk for clusters"} <= checks.keys()
+    assert "programs" in checks or "memory" in checks  # of a bare lab, or of kind
     result = testing.CliRunner().invoke(root.app, ["doctor"])
     assert "for hanse simulate:\n  ok  Python" in result.stdout
     assert list(tmp_path.iterdir()) == []

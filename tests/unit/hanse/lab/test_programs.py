@@ -258,4 +258,4 @@ def test_an_unpacked_tool_is_started_with_its_own_libraries(tmp_path: Path) -> N
 def test_the_packages_that_others_need_are_read_from_apt() -> None:
     """Indented lines are relations, angle brackets are names without a package."""
     text = "iptables\n  Depends: libip4tc2\n  Depends: netbase\nlibip4tc2\nlibstdc++6\n<debconf-2.0>\n"
-    assert debian.parse_closure(text) == {"iptables", "libip4tc2", "libstdc++6"}
+    assert debian.parse_closure(f"{text}\nlibc6:i386\n") == {"iptables", "libip4tc2", "libstdc++6"}

@@ -179,4 +179,4 @@ def test_too_many_nodes_for_one_machine_are_refused_before_they_start(
     room: int, clusters: int, want: str
 ) -> None:
     """The message contains the command that raises the kernel's limit."""
-    assert provider.too_few_instances(room, clusters, 128) == want
+    assert provider.too_few_instances(room, clusters, 128, 13) == want
