@@ -44,6 +44,12 @@ app = ServerApp()
 def main(grid, context):
     config = context.run_config
     model = {{"weights": np.zeros(config["values"], np.float32), "unlisted": np.zeros(3, np.float32)}}
+
+    def after_round(number, arrays):
+        with pathlib.Path(config["signals"], f"server-{{number}}.noise").open("a") as draws:
+            draws.write(f"{{int(np.random.normal() * 1e12)}}\\n")
+        visit(context, f"server-{{number}}")
+
     strategy = FedAvg(fraction_evaluate=0, min_train_nodes=1, min_available_nodes=config["wait-for"])
     average = strategy.train_metrics_aggr_fn
     strategy.train_metrics_aggr_fn = lambda *replies: visit(context, "aggregation") or average(*replies)
@@ -51,7 +57,7 @@ def main(grid, context):
         grid,
         ArrayRecord({{name: Array(values) for name, values in model.items()}}),
         config["num-server-rounds"],
-        evaluate_fn=lambda number, arrays: visit(context, f"server-{{number}}"),
+        evaluate_fn=after_round,
     )
 """
 
@@ -66,6 +72,7 @@ rows = []
 def train(message, context):
     if not rows:
         rows.extend(pathlib.Path(context.node_config["table"]).read_text().split()[1:])
+        print(rows[0], flush=True)
     state = context.state.setdefault("state", MetricRecord({{"calls": 0}}))
     state["calls"] += 1
     place = f"{{context.node_config['name']}}-{{message.content['config']['server-round']}}"

@@ -19,7 +19,9 @@ pytestmark = pytest.mark.linux
 
 RELEASE = {"arrays": ["weights"], "replyIntervalSeconds": 0, "metrics": "EachRound"}
 PLAIN = actors.Protection(values=2_200_000)  # from 8 MiB on, sent models go into files too
-FILTERED = actors.Protection(rule={"release": RELEASE})
+FILTERED = actors.Protection(
+    rule={"release": RELEASE}, training={"privacy": {"differentialPrivacy": {"epsilon": "1"}}}
+)
 MASKED = actors.Protection(
     rule={"release": RELEASE, "privacy": {"secureAggregation": {"knownMembers": 3}}},
     training={"privacy": {"secureAggregation": "Required"}},
@@ -82,6 +84,7 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
         await second_team.reach("server-1")
         await team.delete()
         await team.wait_for_exit("server-1")
+        earlier_noise = team.read_numbers("server-1.noise")
         team.clear("*")
         # A private dataset hides the failure of its app.
         failure = "server-2.fails" if protection is PRIVATE else "north-3.fails"
@@ -161,6 +164,10 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
     assert not card["state_losses"] and not second_team.read_card()["data_changes"]
     assert [set(replies) for replies in team.read_history()] == [set(rows)] * ROUNDS
 
+    (noise,) = set(team.read_numbers("server-1.noise"))  # each replay has drawn it again
+    assert noise not in earlier_noise or protection is not FILTERED
+    assert "7001,50" not in (tmp_path / "aggregator.log").read_text() + str(team.status)
+
     audit = north.read_audit("cardiology")
     sent = [line for line in audit if (line.kind, line.message_type) == ("Sent", "train")]
     assert {(line.round, line.dataset) for line in sent} == {
@@ -203,7 +210,7 @@ async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no
     tmp_path: Path,
 ) -> None:
     protection = actors.Protection()
-    async with actors.run_federation(tmp_path, protection) as (team, _, _):
+    async with actors.run_federation(tmp_path, protection) as (team, second_team, _):
         # The round can do without North, until South fails too.
         team.signal("north-2.fails", "south-2.waits", "south-2.fails", "north-4.waits")
         await team.apply(4, protection, clusters={"minimum": 1})
@@ -226,5 +233,12 @@ async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no
         await team.wait_for_phase("Stopped")
         await team.wait_for_exit("server-1")
 
+        # North's updates have the norms 61 and 122.
+        checks = {"maximumNorm": "100", "onViolation": "FailTraining"}
+        await second_team.apply(3, SMALL, clusters={"maximum": 1}, updateChecks=checks)
+        await second_team.wait_for_phase("Failed")
+
+    assert "at most 100 is allowed" in str(second_team.status)
+    assert_model(second_team, [{"north": 40}])
     assert_model(team, [{"north": 40, "south": 60}])
     assert len(team.read_journal_arrays()) > 5 * 4 * protection.values
