@@ -45,7 +45,7 @@ _Reason = reasons.ClusterReason
 def decide(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Decide by all rules of all policies. `now` has a time zone.
 
-    Law: an additional Deny rule never turns Refused or Waiting into Allowed, and order does not matter.
+    Invariant: an additional Deny rule never turns Refused or Waiting into Allowed, and order does not matter.
     """
     return decide_by_rules(
         request, [rule for policy in policies for rule in rules.read(policy)], now, len(policies)

@@ -43,7 +43,7 @@ def _decide_by_strictest(
     rule = next(rule for rule in (*filtering, *by_egress) if rule in allowing)
     strictest = filtering[0] if filtering else rule
     release = strictest.release
-    if rival := next((other for other in filtering if other.release != release), None):
+    if rival := next((selecting for selecting in filtering if selecting.release != release), None):
         message = (
             f"policies {strictest.name} and {rival.name} of {request.cluster} both apply to it, with a "
             "different release; ask its owner to narrow one of them"
@@ -77,16 +77,18 @@ def _decide_by_strictest(
         egress_bytes_per_day=limiting.egress_bytes_per_day,
         egress_rule=None if limiting is rule else (limiting.policy, limiting.name),
         higher_limits=tuple(
-            (other.policy, other.name, other.egress_bytes_per_day)
-            for other in by_egress[1:]
-            if other.egress_bytes_per_day is not None
+            (selecting.policy, selecting.name, selecting.egress_bytes_per_day)
+            for selecting in by_egress[1:]
+            if selecting.egress_bytes_per_day is not None
         ),
         release=release,
-        allows_output=all(other.allows_output for other in binding) and not request.promises_privacy,
+        allows_output=all(selecting.allows_output for selecting in binding) and not request.promises_privacy,
         queue=next((candidate.queue for candidate in allowing if candidate.queue is not None), None),
-        other_rules=tuple(other.name for other in binding if other is not rule),
-        maximum_replicas=min(filter(None, (other.maximum_replicas for other in binding)), default=None),
-        tls_secret=next(filter(None, (other.tls_secret for other in binding)), None),
+        other_rules=tuple(selecting.name for selecting in binding if selecting is not rule),
+        maximum_replicas=min(
+            filter(None, (selecting.maximum_replicas for selecting in binding)), default=None
+        ),
+        tls_secret=next(filter(None, (selecting.tls_secret for selecting in binding)), None),
     )
 
 

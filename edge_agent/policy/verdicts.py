@@ -33,7 +33,7 @@ _NOT_COMPARED: Mapping[tuple[Use, Use], set[str]] = {
     (Use.TRAINING, Use.SERVICE): _UNKNOWN_TO_SERVICES,
     (Use.EVALUATION, Use.SERVICE): _UNKNOWN_TO_SERVICES,
 }
-"""The terms that may differ, by the approved and the asked use."""
+"""The terms that may differ, by the approved and the requested use."""
 
 
 def check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> findings.Finding | None:
@@ -103,13 +103,13 @@ def find_rejection_of_code(request: Request, candidates: Sequence[rules.Rule]) -
     return max(rejections, key=lambda verdict: verdict.at, default=None)
 
 
-def _has_same_code(rejected: approvals.Terms, asked: approvals.Terms) -> bool:
-    if asked.use is Use.TRAINING and rejected.use is not Use.TRAINING:
+def _has_same_code(rejected: approvals.Terms, requested: approvals.Terms) -> bool:
+    if requested.use is Use.TRAINING and rejected.use is not Use.TRAINING:
         return False  # the owner has rejected only the use of a model
-    if rejected.app_digest or asked.app_digest:
-        return rejected.app_digest == asked.app_digest
+    if rejected.app_digest or requested.app_digest:
+        return rejected.app_digest == requested.app_digest
     # A service does not name the ClientApp of an image.
-    return rejected.image == asked.image and asked.client_app in ("", rejected.client_app)
+    return rejected.image == requested.image and requested.client_app in ("", rejected.client_app)
 
 
 def mark_rejected_code(request: Request, candidates: Sequence[rules.Rule]) -> Sequence[rules.Rule]:
