@@ -75,7 +75,14 @@ class DirectBackend(PooledBackend):
     ) -> client_workloads.Upstream:
         # This names the fields that need no gate, so that a new restriction is refused too.
         restrictions = dataclasses.replace(
-            allowed, limits={}, policy="", other_rules=(), signed_by=(), queue=None, setup={}
+            allowed,
+            limits={},
+            policy="",
+            other_rules=(),
+            signed_by=(),
+            queue=None,
+            setup={},
+            allows_output=False,
         )
         if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
             raise interface.WorkloadImpossible(
