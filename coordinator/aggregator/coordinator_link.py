@@ -57,7 +57,7 @@ STATUS_WAIT_SECONDS = 1.0
 """After a failed write, how long to wait for the reader, which receives the reason why the session ended."""
 
 
-class _SessionClosed(Exception):
+class _SessionClosedError(Exception):
     """The coordinator ended the stream without a reason. Reconnect."""
 
     def __init__(self) -> None:
@@ -139,7 +139,7 @@ class CoordinatorLink:
                 if denied is not None and not denied.may_retry:
                     raise denials.Denied(denied) from error
                 log.warning("hub link lost", code=error.code().name, detail=error.details())
-            except (_SessionClosed, asyncio.InvalidStateError, directory.CredentialsUnusable) as error:
+            except (_SessionClosedError, asyncio.InvalidStateError, directory.CredentialsUnusable) as error:
                 # grpc.aio raises InvalidStateError for a write to a call that has ended.
                 log.warning("hub link lost", detail=str(error))
             if not self._delivered.is_set():
@@ -184,7 +184,7 @@ class CoordinatorLink:
                 self._changed.set()
             self._on_directive(directive)
         if not self._result_sent:
-            raise _SessionClosed
+            raise _SessionClosedError
         # The coordinator closes the stream after it has read the end.
         self._delivered.set()
 
