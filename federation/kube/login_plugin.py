@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import asyncio
 import base64
+import errno
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 from collections.abc import Mapping
 from typing import Any
@@ -97,7 +99,10 @@ async def _output(settings: Mapping[str, Any], request: str, is_interactive: boo
         )
     except OSError as error:
         hint = " ".join(str(settings.get("installHint") or "").split())
-        why = f"it cannot be started: {error.strerror}{f'; {hint}' if hint else ''}"
+        cause, command = error.strerror, str(settings.get("command"))
+        if os.sep not in command and not shutil.which(command, os.F_OK, variables.get("PATH")):
+            cause = os.strerror(errno.ENOENT)  # an unreadable directory in PATH turns that into EACCES
+        why = f"it cannot be started: {cause}{f'; {hint}' if hint else ''}"
         raise _failed(settings, why) from error
     try:
         async with asyncio.timeout(LOGIN_SECONDS):

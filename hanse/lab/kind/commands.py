@@ -363,7 +363,7 @@ def place(lab: str, cluster: str, directory: str) -> Command:
 
     `docker cp` does not write into mounts, and kind's nodes have a tmpfs on /tmp and on /run.
     """
-    script = 'mkdir -p "$0" && exec tar -x -C "$0"'
+    script = 'mkdir -p "$0" && exec tar -p -x -C "$0"'
     return Command(("docker", "exec", "-i", node_name(lab, cluster), "sh", "-c", script, directory))
 
 

@@ -94,8 +94,8 @@ def run(command: Command, *, stdin: IO[bytes] | None = None, log: Path | None = 
     """
     try:
         done = _run_until_interrupted(command, stdin)
-    except FileNotFoundError as error:
-        raise interface.LabError(missing()) from error
+    except (FileNotFoundError, PermissionError) as error:
+        raise interface.LabError(missing() or str(error)) from error
     if log is not None:
         log.parent.mkdir(parents=True, exist_ok=True)
         log.write_text(done.stdout + done.stderr, encoding="utf-8")

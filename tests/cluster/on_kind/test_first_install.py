@@ -117,12 +117,13 @@ def test_two_commands_install_a_hub_on_kind(
         variables = with_podman | docker.environment | {"HANSE_LAB": LAB}
         variables["PATH"] = f"{clone}/.venv/bin:{docker.environment['PATH']}:{kubectl.parent}"
         operator = Shell(clone, variables, docker.enter)
-        operator.type(f"""
-            export KUBECONFIG=$(hanse lab kubeconfig hub)
-            node=$(kubectl get nodes -o jsonpath='{{.items[0].metadata.name}}')
-            gateway=$(docker exec $node ip route show default | cut -d' ' -f3)
-            docker exec --detach $node socat TCP-LISTEN:{port},fork,reuseaddr TCP:$gateway:{port}
-        """)
+        for cluster in ("zurich", "hub"):
+            operator.type(f"""
+                export KUBECONFIG=$(hanse lab kubeconfig {cluster})
+                node=$(kubectl get nodes -o jsonpath='{{.items[0].metadata.name}}')
+                gateway=$(docker exec $node ip route show default | cut -d' ' -f3)
+                docker exec --detach $node socat TCP-LISTEN:{port},fork,reuseaddr TCP:$gateway:{port}
+            """)
         installed = operator.type(f"{install} ARGS='--node-port {interface.HUB_NODE_PORT}'")
         print(installed)
         assert f"the hub runs Hanse {VERSION}, and edges reach it at" in installed
@@ -131,12 +132,15 @@ def test_two_commands_install_a_hub_on_kind(
         invitation = operator.type("hanse token create --cluster zurich --approve")
         assert f"hanse join {hub} " in invitation and f"--registry localhost:{port}/hanse" in invitation
 
-        # The hub is its own edge. Its node has all images of this version before the code changes.
-        operator.type(re.search(r"hanse join .* --apply", invitation)[0])
+        # Both nodes have images of this version before the code changes.
+        at_edge = '--kubeconfig "$(hanse lab kubeconfig zurich)"'
+        operator.type(f"{re.search(r'hanse join .* --apply', invitation)[0]} {at_edge}")
         (clone / "federation" / "changed.py").write_text("print('the changed code')\n")
         Shell(clone, with_podman).type(build)
         upgraded = operator.type("make install 2>&1")
-        operator.type(re.search(r"`(hanse join --image-tag .*)`", upgraded)[1])
-        for namespace, program in (("hanse-system", "coordinator"), ("hanse", "agent")):
-            command = f"kubectl -n {namespace} exec deploy/hanse-{program} -- python3 -m federation.changed"
-            assert "the changed code" in operator.type(command)
+        advised = re.search(r"`(hanse join --image-tag [^`]*)`", " ".join(upgraded.split()))[1]
+        operator.type(f"{advised} {at_edge}")
+        for place, program in (("-n hanse-system", "coordinator"), (f"-n hanse {at_edge}", "agent")):
+            command = f"kubectl {place} exec deploy/hanse-{program} -- python3 -m federation.changed"
+            repeated = f"timeout 300 sh -c 'until {command}; do sleep 2; done'"  # it may choose an ending pod
+            assert "the changed code" in operator.type(repeated)

@@ -15,7 +15,8 @@ OWNER = os.getuid() or 65534
 def test_read_only_directories_go_too(tmp_path: pathlib.Path) -> None:
     """Without being root; and a link is removed, not followed."""
     outside = tmp_path / "outside"
-    outside.mkdir(mode=0o755)
+    outside.mkdir()
+    outside.chmod(0o755)
     (outside / "kept").touch()
     state = tmp_path / "state"
     data = state / "below" / "data"

@@ -154,6 +154,7 @@ class Sources:
         fields = {"Package": package, "Version": version, "Architecture": "all"}
         fields |= {"Maintainer": "a test", "Description": "a test's"}
         (tree / "DEBIAN" / "control").write_text("".join(f"{key}: {fields[key]}\n" for key in fields))
+        (tree / "DEBIAN").chmod(0o755)  # whatever the umask is
         subprocess.run(["dpkg-deb", "--build", tree, self.root / f"{package}.deb"], check=True)
 
     def obtain(self, name: str, minor: str = releases.READY_MADE) -> str:
