@@ -94,13 +94,15 @@ test-torch:  ## run the tests that need torch, in a separate environment (about 
 # These tests use most of the libraries: the commands, a simulation, a model server and the client of Kubernetes.
 LIBRARY_TESTS := tests/unit/hanse/cli tests/unit/federation/api tests/unit/federation/flower tests/unit/test_flower_surface.py \
 	tests/loopback/test_model_server.py tests/loopback/test_failing_connections.py
+# An older cel-python parses the rules again, and numpy 1 may give a big-endian average the other byte order.
+ONLY_WITH_THE_LOCK := test_reading_a_manifest_builds_no_parser or test_an_average_is_flowers
 
 test-lowest:  ## try the lowest versions that pyproject.toml allows (with Python 3.11)
 	@$(ENVIRONMENT) .venv-lowest base dev
 	.venv-lowest/bin/uv pip install --quiet --python .venv-lowest/bin/python --upgrade --resolution lowest-direct -r pyproject.toml
 	.venv-lowest/bin/hanse --help > /dev/null
 	.venv-lowest/bin/hanse simulate simulations/hospitals
-	.venv-lowest/bin/python -m pytest -W ignore::DeprecationWarning -m "not torch and not slow and not controlplane and not full" $(ARGS) $(LIBRARY_TESTS)
+	.venv-lowest/bin/python -m pytest -W default -k "not ($(ONLY_WITH_THE_LOCK))" -m "not torch and not slow and not controlplane and not full" $(ARGS) $(LIBRARY_TESTS)
 
 test-newest-flower:  ## try the newest Flower, also beyond the cap in pyproject.toml
 	@$(ENVIRONMENT) .venv-flower base dev

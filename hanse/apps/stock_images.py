@@ -23,6 +23,8 @@ UNBOUND = {
     "hanse": {
         "protobuf",
         "fsspec",
+        "click",
+        "typer",
         "kopf",
         "kubernetes",
         "installer",

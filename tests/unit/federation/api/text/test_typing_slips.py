@@ -59,7 +59,7 @@ def test_a_pasted_token_is_the_token(text: str | bytes) -> None:
         ('```json\n{"state_directory": "/x"}\n```', "remove the lines with ```"),
         (
             '{"state_directory": "/x", "hush": 1, "kubernetes": {"models_size": 5}}',
-            "kubernetes.models_size: .*; hush: there is no such setting",
+            "(?=.*kubernetes.models_size: ).*hush: there is no such setting",  # pydantic chooses the order
         ),
     ],
 )
