@@ -82,7 +82,7 @@ class ClusterReconciler:
         self._slots.configure(name, spec)
         self._notifier.notify_cluster(name)  # for the trainings that its old labels matched
         self._clusters.selectors.set_labels(name, None if cluster is None else cluster.selectable_labels)
-        self._notifier.notify_cluster(name)
+        self._notifier.notify_cluster(name)  # for those that its new labels match
         is_expelled = cluster is not None and cluster.acceptance == cluster_api.Acceptance.EXPELLED
         self._revoker.on_cluster_changed(name, is_expelled=is_expelled)
 

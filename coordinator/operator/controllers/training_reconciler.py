@@ -39,7 +39,8 @@ class Result:
     """What one reconcile asks of the controller.
 
     requeue_at: when to reconcile again even without a change, in Unix seconds.
-    holds_assignments: the plan is provisional. An edge's list has all trainings, so no edge gets one yet.
+    holds_assignments: the plan is provisional. Each edge gets all its assignments in one list, so no list
+        is sent until this training is reconciled again.
     """
 
     requeue_at: float | None = None
@@ -100,7 +101,7 @@ class TrainingReconciler:
             return Result(requeue_at=reconnect_deadline, holds_assignments=True)
         has_ended = plan.stage is desired.Stage.ENDED
         if not await self._statuses.update(state, snap, plan):
-            # The final status needs the edges' reports, which go with their assignments.
+            # Withdrawing the assignments would drop the edges' reports, which the final status needs.
             return Result(requeue_at=now + CONFLICT_SECONDS, holds_assignments=has_ended)
         if snap.aggregator.progress.finished is not None:
             await self._aggregators.confirm_end(snap, plan)
@@ -188,6 +189,6 @@ class TrainingReconciler:
 
 
 def _was_running(training: snapshot.Training) -> bool:
-    """Return whether the status shows an aggregator's rounds. Before them, it has nothing to lose."""
+    """Return whether the status shows progress that a plan without the aggregator's report would erase."""
     is_blocked = training.has_begun and training_status.is_blocked(training.status)
     return training.status.phase == reasons.TrainingPhase.RUNNING or is_blocked

@@ -1,5 +1,7 @@
 """Keeps the objects and the status of each ModelService as its spec and its training's model ask.
 
+Start reading in `ModelServices._try_reconcile`.
+
 Like the controller of trainings it acts on the current state, never on events. Each service is checked
 again from time to time, because neither a failing pod nor a deleted Service changes its Deployment.
 """
@@ -42,7 +44,9 @@ RECHECK_SECONDS = 5.0
 RETRY_SECONDS = 5.0
 """After how long a refused or failed request is repeated."""
 ABSENT_SECONDS = 60.0
-"""How often to look whether the kind ModelService has been installed."""
+"""How often to look whether the kind ModelService has been installed. Also the delay after an unexpected
+error.
+"""
 
 Reason = reasons.ModelServiceReason
 _Key = tuple[str, str]
@@ -85,7 +89,7 @@ class ModelServices:
         self._edges = edges.Edges(api, client_image, clock)
         self._choices = choice_records.ChoiceRecords(api)
         self._planned: set[_Key] = set()
-        """The services of which is known what they ask of edges."""
+        """The services that were reconciled at least once. Edges get no list before all are."""
         self._due: set[_Key] = set()
         self._has_work = asyncio.Event()
         self._models_in_use: models_in_use.ModelsInUse | None = None
@@ -151,9 +155,8 @@ class ModelServices:
             return
         now, previous = None if is_gone else served_models.trained(resource), self._trainings.get(key)
         if now is not None and previous is not None and now.model == previous.model and not now.metrics:
-            now = dataclasses.replace(
-                now, metrics=previous.metrics
-            )  # a status has only the last rounds' metrics
+            # A status has only the last rounds' metrics, so keep those of a model from an earlier round.
+            now = dataclasses.replace(now, metrics=previous.metrics)
         if previous == now:
             return
         if now is None:
