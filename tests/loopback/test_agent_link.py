@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import dataclasses
 import datetime as dt
 import json
 import pathlib
@@ -560,3 +561,14 @@ async def test_the_restart_after_a_hang_names_its_reason(edge: RunningAgent) -> 
         edge.hub.want(edge.hub.assignment())
         edge.runtime.end((await edge.runtime.started.get()).name, client_config.HUNG)
         assert "raise spec.round.deadlineSeconds" in (await edge.hub.hear_state("PREPARING", "exit")).message
+
+
+async def test_an_app_with_another_digest_than_the_allowed_one_does_not_run(edge: RunningAgent) -> None:
+    edge.hub.app = dataclasses.replace(edge.hub.app, digest=f"sha256:{'ab' * 32}")
+    async with working(edge):
+        await edge.hub.hear("datasets")
+        edge.hub.want(edge.hub.assignment())
+        while (status := await edge.hub.hear("assignment")).reason != reasons.ClusterReason.DIGEST_MISMATCH:
+            assert status.state != hanse_pb2.ASSIGNMENT_STATE_RUNNING
+    assert edge.runtime.started.empty()
+    assert not edge.paths.bundle(edge.hub.app.digest).exists()

@@ -56,6 +56,16 @@ def answer(message, context):
     seen = ConfigRecord({"draw": random.random(), "node": str(context.node_id)})
     return Message(RecordDict({"arrays": ArrayRecord([total]), "seen": seen}), reply_to=message)
 """
+STATELESS_APP = """
+from flwr.app import Message
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+
+@app.train()
+def answer(message, context):
+    return Message(message.content, reply_to=message)
+"""
 SCRIPTS = '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"'
 SCRIPT = """
 import flwr as fl
@@ -162,3 +172,14 @@ def test_a_scripts_variables_survive_a_crash_but_not_a_reload(
         with edge.client(revision):
             assert edge.ask(request).content["fitres.metrics"]["rows"] == expected
     assert not federation.progress.is_exact
+
+
+def test_a_private_reply_is_saved_before_it_leaves_even_without_a_state(federation: fakes.Federation) -> None:
+    """Otherwise a restarted client would answer again with other noise."""
+    edge = Edge(federation, COMPONENTS, STATELESS_APP)
+    saved = edge.paths.client(ASSIGNMENT) / "state/kept"
+    with edge.client(privacy='{"differentialPrivacy": {"epsilon": "1", "clippingNorm": "1"}}'):
+        for _ in range(2):
+            before = set(saved.glob("state-*"))
+            assert not edge.ask(RecordDict()).has_error()
+            assert set(saved.glob("state-*")) - before

@@ -123,6 +123,7 @@ def test_a_reply_beyond_the_daily_limit_waits_for_the_next_day(edge: GatedEdge) 
     edge.client()
     edge.train(10_000)
     edge.close()
+    assert any(edge.state.glob("egress/*.json")), "only the state directory outlives the gate's pod"
     edge.open()
     edge.client()
 

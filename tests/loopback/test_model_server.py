@@ -501,3 +501,25 @@ async def test_an_answer_warns_of_values_that_the_model_has_not_seen() -> None:
             assert (await ask(request(mass=[4000, 3]), f"http://{address}"))["parameters"] == want
         finally:
             await with_step.stop()
+
+
+def test_the_program_with_tls_refuses_a_client_without_a_certificate(tmp_path: Path) -> None:
+    identity = identities.CoordinatorIdentity(certificates.TRUST_DOMAIN)
+    own = certificates.Authority().server(identity, dns=["localhost"])
+    for name, content in {"tls.crt": own.chain_pem, "tls.key": own.key_pem, "ca.crt": own.bundle_pem}.items():
+        (tmp_path / name).write_bytes(content)
+    command = [sys.executable, "-m", "federation.serving", "--tls", tmp_path, "--listen", "127.0.0.1:0"]
+    command += ["--model", stored_models.of_hospitals(tmp_path / "model"), "--drain-seconds", "0"]
+    command += ["--last-words", tmp_path / "termination-log"]
+    context = ssl.create_default_context(cafile=tmp_path / "ca.crt")
+    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as process:
+        try:
+            served = next(line for line in process.stdout if "model served" in line)
+            port = int(re.findall(r"127\.0\.0\.1:(\d+)", served)[0])
+            with contextlib.closing(
+                http.client.HTTPSConnection("localhost", port, context=context)
+            ) as client:
+                client.request("GET", "/v2/models/hospitals")
+                assert client.getresponse().status == 403
+        finally:
+            process.terminate()

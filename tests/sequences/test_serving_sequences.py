@@ -173,3 +173,16 @@ def test_an_upgrade_does_not_accept_the_rejected_offer(service: Service, hub_has
     service.step(service.world.api.replace_status("ModelService", serving.NAME, serving.TEAM, status), 0)
     service.join("kiel", 30)
     assert service.world.answering["kiel"] == "1"
+
+
+def test_pods_without_tls_stop_at_once_when_a_service_gets_tls(service: Service) -> None:
+    service.begin(hub_has_metrics=True)
+    api, run = service.world.api, service.runner.run
+    before = run(api.find("Deployment"))["spec"]
+    metadata = before["template"]["metadata"] | {"name": "plain", "namespace": serving.TEAM}
+    run(api.create(before["template"] | {"apiVersion": "v1", "kind": "Pod", "metadata": metadata}))
+    resource = run(api.find("ModelService"))
+    resource["spec"]["tls"] = {"secretName": "certificate"}
+    service.step(api.apply(resource), 10)
+    after = run(api.find("Deployment"))["spec"]
+    assert [spec["strategy"]["rollingUpdate"]["maxUnavailable"] for spec in (before, after)] == [0, "100%"]

@@ -17,6 +17,7 @@ from coordinator.aggregator.serverapp import call_history, grid
 from federation.api import reasons
 from federation.flower import host, messages
 from tests.fakes import exchange as fakes
+from tests.fakes import waiting
 
 A, B = sorted(("geneva", "zurich"), key=fakes.node)
 HOUR = 3600.0
@@ -373,3 +374,21 @@ def test_who_ends_the_training_on_the_event_loop_does_not_wait_for_it(driving: f
     driving.on_loop(lambda: None)  # earlier calls on the loop have finished
     assert driving.driver.mailbox.early_end is not None
     assert driving.driver.mailbox.early_end.reason == "JournalDamaged"
+
+
+def test_each_attempt_is_confirmed_by_its_wire_id() -> None:
+    """A client keeps a reply, and sends it again, until it hears that id."""
+    with fakes.Driving(dataclasses.replace(fakes.RULES, quorum=2, maximum_retries=1)) as driving:
+        driving.join(A, B)
+        driving.grid.send_and_receive([ask(A), ask(B)])
+        session = driving.sessions[A]
+        session.holds_back = True
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            pending = pool.submit(driving.grid.send_and_receive, [ask(A), ask(B)])
+            waiting.until(lambda: len(session.sent) == 2)
+            driving.on_loop(lambda: setattr(session, "holds_back", False))
+            driving.on_loop(lambda: driving.reply(A, session.sent[1], events.Errored(2, "OSError")))
+            assert sources(pending.result()) == NODES
+        waiting.until(lambda: len(session.confirmed) == 3)
+    assert len(set(session.sent)) == 3
+    assert sorted(session.confirmed) == sorted(session.sent)

@@ -120,3 +120,14 @@ async def test_a_record_in_a_teams_namespace_does_not_choose_the_uid() -> None:
     async with hub(100, [record, backup[-1]]) as scene:
         status = await scene.status()
         assert (status["phase"], status.get("originalUid")) == ("Completed", None)
+
+
+async def test_a_restored_training_is_deleted_after_its_ttl() -> None:
+    """Its run has the original's id, and its object has another uid."""
+    async with hub(1) as scene:
+        backup = await train(scene, to_the_end=True)
+    async with hub(100, backup) as scene:
+        assert (await scene.status())["originalUid"] == UID
+        scene.now += 7200
+        await scene.apply(ttlSecondsAfterFinished=3600)
+        assert await stores.find(scene.store, *KEY) is None
