@@ -56,7 +56,7 @@ class Plan:
 class Outcome:
     """is_applied: False if an object was refused, so that the earlier pods stay.
 
-    replicas: how many pods answer, with any version. uses_tls: none of them answers without TLS.
+    replicas: how many pods answer, with any version. uses_tls: all of them use TLS.
     """
 
     state: server_pods.State
@@ -208,7 +208,7 @@ class ServerReconciler:
                 continue
             await deployments.retry_refused_pods(self._api, deployment, self._clock())
             pods = await deployments.list_pods(self._api, self._namespace, part.name)
-            # A server that waits in vain fails too, but only its source has the cause.
+            # A server without a source fails too, but only its source has the cause.
             fault = source_fault or server_pods.fault_of(pods)
             state = server_pods.of_pods(deployment, part.minimum, part.title, fault)
             if any(map(model_sources.has_timed_out, model_sources.starting(pods))):

@@ -55,9 +55,11 @@ def _compare(before: Any, after: Any, path: str, image: str) -> Iterator[str]:
             yield from _compare(before[name], after.get(name), f"{path}.{name}", image)
     elif isinstance(before, list) and isinstance(after, list):
         for index, item in enumerate(before):
-            if all(any(_compare(item, other, path, image)) for other in after):
+            if all(any(_compare(item, candidate, path, image)) for candidate in after):
                 name = item.get("name") if isinstance(item, dict) else None
-                namesake = next((other for other in after if name and other.get("name") == name), None)
+                namesake = next(
+                    (candidate for candidate in after if name and candidate.get("name") == name), None
+                )
                 yield from _compare(item, namesake, f"{path}[{name or index}]", image)
     elif before not in (after, image):
         yield path

@@ -113,9 +113,9 @@ def _clean_up(clusters: Clusters) -> Iterator[None]:
 
 
 def train_with_a_withdrawal(clusters: Clusters, hospital: str) -> None:
-    introduce_gates(clusters)
     for edge in clusters.edges:
         declare(clusters, edge, [*PATIENTS, WITHDRAWN] if edge == hospital else PATIENTS)
+    introduce_gates(clusters)
     clusters.train(
         NAME,
         rounds=3,
