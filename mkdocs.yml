@@ -57,6 +57,7 @@ nav:
       - operate/teams.md
       - operate/pod-defaults.md
       - operate/storage.md
+      - operate/sizing.md
       - operate/resilience.md
       - operate/backup-upgrade.md
       - operate/older-versions.md

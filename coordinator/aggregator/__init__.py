@@ -12,7 +12,7 @@ An update passes through its packages in this order:
 
 With secure aggregation, `masked` is between `serverapp` and `rounds`. `confidential` attests the process.
 `client_ledger` remembers each client's attempts and state marks, and `state_losses` judges those.
-`service` runs the event loop, and `endings` words the result.
+`service` runs the event loop, and `endings` words the result. `sizing` checks sizes before each round.
 `packages` keeps the wheels and files that an app brings, and sends them to the edges.
 
 Start reading in `app`, which connects these parts, and `driver`, which carries out what `rounds` decides.

@@ -40,6 +40,7 @@ from coordinator.aggregator.serverapp import (
     snapshots,
     total_rounds,
 )
+from coordinator.aggregator.sizing import monitor
 from federation.api import failures, reasons, sentences, training
 from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
@@ -156,6 +157,9 @@ class Aggregator:
         is_promised = self._spec.privacy.differential_privacy is not None
         self._noise = noise_secret.NoiseSecret(self._journal, self._history, is_promised=is_promised)
         self._plain_ids = self._read_plain_ids()
+        self._sizes = monitor.SizeMonitor(
+            self._spec, self._journal, self._progress, self._config.scratch_bytes
+        )
 
     def _start_recording(self) -> tracing.Tracer | None:
         """Begin the history of rounds. Return their tracer, if traces are written."""
@@ -553,6 +557,7 @@ class Aggregator:
                 self._run_id, fab_hash=self._config.app_digest, override_config=self._spec.app.run_config
             ),
             training_observer=self._observer,
+            sizes=self._sizes,
             is_legacy=host.is_legacy(app),
             on_round=self._bind_round,
             on_replies=self._on_replies,
@@ -583,6 +588,7 @@ class Aggregator:
             self._journal,
             self._progress,
             self._observer,
+            self._sizes,
             directory=pathlib.Path.cwd(),  # the app's own copy
             is_of_app=self._locate_app_code().has_module,
             extend_rounds=None if self._total is None else self._total.after,

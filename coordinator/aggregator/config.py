@@ -77,6 +77,8 @@ class AggregatorConfig(pydantic.BaseModel):
 
     work_directory: Path
     """The directory for the unpacked app and temporary files of this process."""
+    scratch_bytes: int | None = None
+    """How much that directory may contain before the pod is evicted; None without a pod."""
     journal_directory: Path | None = None
     """The journal's directory, which must survive the process's pod; None: the work directory."""
     certified_since: float = 0.0

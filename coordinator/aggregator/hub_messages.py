@@ -73,6 +73,7 @@ class Progress:
     diverged: what the app did differently when it ran again after a crash; empty if nothing.
     unevaluated_round: the round of the last evaluation, if no cluster has answered it.
     unused_clusters: those that have answered training messages, although no update of theirs has counted.
+    size_reason, size_warning: the condition SizeWarning; empty if all sizes fit.
     round_started_at: Unix seconds.
     round_seconds, finished: only the hub sets these.
     """
@@ -94,6 +95,8 @@ class Progress:
     finished: final_report.Finished | None = None
     unevaluated_round: int | None = None
     unused_clusters: tuple[str, ...] = ()
+    size_reason: str = ""
+    size_warning: str = ""
 
 
 KEPT_ROUND_SECONDS = 100
@@ -156,6 +159,8 @@ def progress_to_wire(report: Progress) -> pb.ProgressReport:
         diverged=report.diverged,
         unevaluated_round=report.unevaluated_round,
         unused_clusters=report.unused_clusters,
+        size_reason=report.size_reason,
+        size_warning=report.size_warning,
         round_started_at=report.round_started_at,
         clusters=[
             pb.ClusterProgress(cluster=name, **dataclasses.asdict(cluster))
@@ -206,6 +211,8 @@ def progress_from_wire(message: pb.ProgressReport) -> Progress:
         unused_clusters=tuple(
             filter(meta.is_dns_label, message.unused_clusters[: training.MAXIMUM_CLUSTERS])
         ),
+        size_reason=untrusted_text.word(message.size_reason),
+        size_warning=untrusted_text.text(message.size_warning),
         round_started_at=_moment(message.round_started_at),
         clusters={
             entry.cluster: ClusterProgress(

@@ -125,6 +125,7 @@ class Collector:
         """The phase of the last replies, also while they are aggregated."""
         self._obstacle = ("", "")
         self._diverged = ""
+        self._size_warning = ("", "")
         self.state_losses: Sequence[state_losses.Loss] = ()
         self._round_started_at = 0.0
         self._metrics = metrics_log.MetricsLog()
@@ -201,6 +202,11 @@ class Collector:
         """Set what the app did differently when it ran again after a crash. The hub keeps this."""
         with self._lock:
             self._diverged = difference[:MAXIMUM_TEXT_CHARACTERS]
+
+    def set_size_warning(self, reason: str, message: str) -> None:
+        """Set the condition SizeWarning; empty if all sizes fit."""
+        with self._lock:
+            self._size_warning = reason, message[:MAXIMUM_TEXT_CHARACTERS]
 
     def set_state_losses(self, losses: Sequence[state_losses.Loss]) -> None:
         """Set what did not fit the journal at clients. The hub shows it together with a divergence."""
@@ -362,6 +368,12 @@ class Collector:
         with self._lock:
             return self._round
 
+    @property
+    def total_rounds(self) -> int:
+        """How many rounds the app plans; 0 if unknown."""
+        with self._lock:
+            return self._rounds_total
+
     def report(self, with_history: bool = False) -> hub_messages.Progress:
         """Return the current state. Metrics are included only if no earlier report had them, unless
         `with_history` is set.
@@ -380,6 +392,8 @@ class Collector:
                 diverged=f"{self._diverged} {state_losses.describe(self.state_losses)}".strip(),
                 unevaluated_round=self._unevaluated_round,
                 unused_clusters=self._updates.unused(),
+                size_reason=self._size_warning[0],
+                size_warning=self._size_warning[1],
                 round_started_at=self._round_started_at,
                 clusters={
                     name: hub_messages.ClusterProgress(

@@ -130,6 +130,8 @@ class KubernetesConfig(_Model):
     """The size of this claim."""
     models_class: str = ""
     """The StorageClass of this claim; empty: the cluster's default."""
+    aggregator_scratch_size: meta.Quantity = "32Gi"
+    """The size of an aggregator's working directory. Kubernetes evicts a pod that uses more."""
 
     package_indexes: Indexes = ()
     """The indexes, in order, from which the hub fetches wheels that `hanse apply` has not uploaded."""

@@ -64,6 +64,10 @@ class TrainingCondition(Documented):
         "Contributed",
         "False if a cluster has replied, but no update of it has counted. Absent otherwise.",
     )
+    SIZE_WARNING = (
+        "SizeWarning",
+        "The model or the journal may outgrow a limit, or is larger than necessary. Absent otherwise.",
+    )
     COMPLETED = "Completed", "All rounds are done and the model is stored; final."
     FAILED = "Failed", "The training ended before its last round; final."
     SUSPENDED = "Suspended", "The training is suspended because spec.suspend is true."
@@ -200,6 +204,10 @@ class TrainingReason(Documented):
         "UpdatesRefused",
         "An update failed a check, and updateChecks.onViolation is FailTraining.",
     )
+    MODEL_TOO_LARGE = (
+        "ModelTooLarge",
+        "The model exceeds a limit, so the round was not sent. The message has the needed value.",
+    )
     SINGLE_UPDATES_NEEDED = (
         "SingleUpdatesNeeded",
         "The ServerApp needs more than the average or the sum that secure aggregation gives. Use FedAvg or a "
@@ -277,6 +285,13 @@ class TrainingReason(Documented):
         "NoUpdateCounted",
         "Each update of a cluster was refused, or was an error. See its entry.",
     )
+    # SizeWarning
+    LIMIT_TOO_LOW = "LimitTooLow", "By an estimate, a limit is too low. Raise it to the value in the message."
+    JOURNAL_GROWS = (
+        "JournalGrows",
+        "The journal cannot be compacted. The message says why, and in which round its volume will be full.",
+    )
+    MODEL_WIDENED = "ModelWidened", "The model has become float64. Convert it back in the strategy."
     # Suspended
     SUSPEND_REQUESTED = "SuspendRequested", "spec.suspend is true."
     NOT_SUSPENDED = "NotSuspended", "spec.suspend is false."

@@ -6,7 +6,7 @@
 - `older_clients`: lets a NumPyClient answer today's strategies.
 - `randomness`, `noise_sources`: keep privacy noise secret.
 - `watch`: reports a strategy's results to an observer.
-- `kept_rounds`, `checkpoints`, `object_state`, `outside_state`: resume a strategy from a snapshot.
+- `kept_rounds`, `checkpoints`, `object_state`, `torch_state`, `outside_state`: resume from a snapshot.
 
 All code of Hanse that imports flwr imports this package first. It disables Flower's telemetry: flwr reads the
 variable once, when it is imported. Child processes inherit the setting.

@@ -4,6 +4,7 @@ After a snapshot the app creates its objects again, and they need the values tha
 Nothing is pickled: plain values, Flower's records, numpy arrays and random generators are written by value.
 Instances and closures that existed at the start are written by their variables. All other objects come from
 the new start, so `outside_state` checks that they have not changed. `kind_of` decides which rule applies.
+`Origins.extend` adds the rules of `torch_state`.
 
 Object identity is preserved: an object that existed at the start is filled in place, so that the app's own
 variables see the change, and an object that was referenced twice is one object again. This module does not
@@ -17,7 +18,7 @@ import json
 import random
 import sys
 import types
-from collections import OrderedDict
+from collections import OrderedDict, defaultdict
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -25,15 +26,19 @@ import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 
 from federation.flower import arrays as flower_arrays
-from federation.flower import generators
+from federation.flower import generators, torch_state
 from federation.flower import messages as flower_messages
-from federation.wire import codec, npy
+from federation.wire import codec, digests, npy
 
 MAXIMUM_OBJECTS = 100_000
 """The most objects of one strategy that are examined. A strategy with more contains a data set, and examining
 it would stop the training.
 """
 
+DATASET_BYTES = 64 * 1024 * 1024
+"""A larger numpy array is saved only if it has changed since the start. It is usually a test set."""
+
+_HASHED_VALUES: Final = 256 * 1024
 _PLAIN: Final = (type(None), bool, int, float, str)
 _RECORDS: Final[Mapping[str, type]] = {
     cls.__name__: cls for cls in (ArrayRecord, ConfigRecord, MetricRecord, RecordDict)
@@ -135,8 +140,44 @@ class Origins:
         self._paths: dict[int, str] = {}
         self.first_orders: dict[int, list[object]] = {}
         """The items of each set at the start, by its id."""
+        self._is_extended = False
+        self.has_torch = False
+        """Whether `extend` has found objects for `torch_state`."""
+        self._first_digests: dict[int, bytes] = {}
+        self._add(roots.items())
+
+    def extend(self, torch_roots: Mapping[str, object]) -> None:
+        """Also save the objects of torch, and leave out large arrays that do not change. Raises: Unsafe.
+
+        All paths that exist already stay, because snapshots of older releases have them.
+        """
+        self._is_extended = True
+        opened = {path: value for path, value in self.objects.items() if torch_state.find_kind(value)}
+        self.has_torch = bool(opened or torch_roots)
+        for path, value in opened.items():
+            self._add((path + step, part) for _, step, part in self.parts(value))
+        self._add(torch_roots.items())
+        for value in self.objects.values():
+            if self.find_kind(value) == "storage":
+                self._first_digests[id(value)] = _hash_array(torch_state.read_storage(value))
+            elif _is_like_dataset(value):
+                self._first_digests[id(value)] = _hash_array(value)
+
+    def is_unchanged(self, value: object, content: np.ndarray[Any, Any]) -> bool:
+        """Whether a snapshot can leave out this array or storage, because each start makes it again."""
+        first_digest = self._first_digests.get(id(value))
+        return first_digest is not None and first_digest == _hash_array(content)
+
+    def find_kind(self, value: object) -> str:
+        """Return the result of `kind_of`, or after `extend` a kind of `torch_state`."""
+        kind = kind_of(value)
+        if kind == "opaque" and self._is_extended:
+            return torch_state.find_kind(value) or kind
+        return kind
+
+    def _add(self, roots: Iterable[tuple[str, object]]) -> None:
         # The objects of built-in methods come last. Older snapshots lack them, and have paths that must stay.
-        waiting, owners = list(roots.items()), list[tuple[str, object]]()
+        waiting, owners = list(roots), list[tuple[str, object]]()
         while waiting or owners:
             path, value = (waiting or owners).pop()
             if isinstance(value, (*_PLAIN, bytes)) or id(value) in self._paths:
@@ -152,13 +193,17 @@ class Origins:
 
     def parts(self, value: Any) -> list[tuple[Any, str, object]]:
         """Return the parts of a value, each after its key and the step of the path that leads to it."""
-        kind = kind_of(value)
+        kind = self.find_kind(value)
+        if kind == "defaultdict":  # its keys are tensors, which have no names
+            return [(key, f"[{index}]", item) for index, (key, item) in enumerate(value.items())]
         if kind in _MAPPINGS or kind in _COLLECTIONS:
             items = value.items() if kind in _MAPPINGS else enumerate(value)
             return [(key, f"[{key!r}]", item) for key, item in items]
         variables = {}
         if kind == "object":
             variables = vars(value)
+        elif kind == "tensor":
+            variables = torch_state.list_variables(value)
         elif kind == "method":
             variables = {"__self__": value.__self__, "__func__": getattr(value, "__func__", None)}
         elif kind == "function" and self.is_of_app(value.__module__ or ""):
@@ -168,6 +213,23 @@ class Origins:
     def path_of(self, value: object) -> str | None:
         """Return the path of an object, if it existed at the start."""
         return self._paths.get(id(value))
+
+
+def _is_like_dataset(value: object) -> bool:
+    """Whether this is a large numpy array, or some columns of a table."""
+    if type(value) is not np.ndarray or value.dtype.hasobject:
+        return False
+    return value.nbytes > DATASET_BYTES or not value.flags.forc
+
+
+def _hash_array(array: np.ndarray[Any, Any]) -> bytes:
+    """Return the digest of an array of any layout, without a copy of the whole."""
+    hasher = digests.start()
+    hasher.update(f"{array.dtype} {array.shape}".encode())
+    flat = array.reshape(-1, order="A") if array.flags.forc else array.flat
+    for start in range(0, array.size, _HASHED_VALUES):
+        hasher.update(flat[start : start + _HASHED_VALUES].tobytes())
+    return hasher.digest(digests.DIGEST_BYTES)
 
 
 def _has_state_in_dict(value: object) -> bool:
@@ -191,6 +253,9 @@ class _Writer:
         self._numbers: dict[int, int] = {}
         self._alive: list[object] = []
         self._writeable: list[np.ndarray[Any, Any]] = []
+        self._unchanged: list[np.ndarray[Any, Any]] = []
+        self._new_arrays: list[tuple[str, np.ndarray[Any, Any]]] = []
+        self.has_torch = origins.has_torch
         self.blobs: list[Blob] = []
         self.reordered: list[str] = []
         self._unordered: set[int] = set()
@@ -216,8 +281,9 @@ class _Writer:
         return id(value) in self._numbers
 
     def _encode(self, value: Any, path: str, at: str | None) -> dict[str, Any]:
-        kind, parts = kind_of(value), self._origins.parts(value)
-        if kind in _MAPPINGS:
+        kind, parts = self._origins.find_kind(value), self._origins.parts(value)
+        self.has_torch |= kind in ("defaultdict", "tensor", "storage")
+        if kind in _MAPPINGS or kind == "defaultdict":
             return {"is": kind, "of": self._pairs(parts, path)}
         if kind in ("set", "frozenset") and not self._keeps_order(value):
             self.reordered.append(path)
@@ -227,9 +293,11 @@ class _Writer:
             blob = Blob(flower_arrays.bytes_of(value), flower_messages.digest_of(value))
             described = {"dtype": value.dtype, "shape": list(value.shape), "stype": value.stype}
             return {"is": "Array", **described, "blob": self._blob(blob)}
-        if kind == "ndarray":
-            return self._ndarray(value, path)
-        if at is None:
+        if kind in ("ndarray", "storage"):
+            return self._encode_numbers(value, kind, path, at)
+        if kind == "tensor":
+            return {"is": kind, **torch_state.describe_tensor(value), "of": self._pairs(parts, path)}
+        if at is None and not (kind == "object" and torch_state.is_stock_optimizer(value)):
             raise Unsafe(f"{path} is a {type(value).__name__} that was not there when it started")
         if kind == "object":
             self._unordered.update(id(vars(value).get(name)) for name in getattr(type(value), UNORDERED, ()))
@@ -243,6 +311,24 @@ class _Writer:
                 raise Unsafe(f"{path}: {_name(value)} is of no kind whose state can be checked")
             return {"is": kind, "class": _name(value), "of": self.write(generators.state_of(value), path)}
         return {"is": "same"}
+
+    def _encode_numbers(self, value: Any, kind: str, path: str, at: str | None) -> dict[str, Any]:
+        content = value if kind == "ndarray" else torch_state.read_storage(value)
+        if self._origins.is_unchanged(value, content):
+            self._unchanged.append(content)
+            return {"is": "same"}
+        if at is None:
+            self._new_arrays.append((path, content))
+        encoded = self._ndarray(content, path)
+        if kind == "storage":
+            return {"is": kind, "device": str(value.device), "blob": encoded["blob"]}
+        return encoded
+
+    def check_views(self) -> None:
+        """Raise Unsafe for a new view of an array that is left out, because `read` would make it a copy."""
+        for path, array in self._new_arrays:
+            if any(np.may_share_memory(array, unchanged) for unchanged in self._unchanged):
+                raise Unsafe(f"{path} shares its memory with another array")
 
     def _keeps_order(self, items: set[Any] | frozenset[Any]) -> bool:
         """The order of a set depends on the size of its table, and on the order in which items were added."""
@@ -281,12 +367,14 @@ class Written:
 
     has: whether an object is in it.
     reordered: the paths of the sets that `read` would give another order.
+    has_torch: whether it uses the rules of `torch_state`, which releases up to 0.7.0 cannot read.
     """
 
     state: bytes
     blobs: Sequence[Blob]
     has: Callable[[object], bool]
     reordered: Sequence[str] = ()
+    has_torch: bool = False
 
 
 def write(roots: Mapping[str, object], origins: Origins) -> Written:
@@ -300,14 +388,15 @@ def write(roots: Mapping[str, object], origins: Origins) -> Written:
         state = json.dumps(encoded).encode()
     except (TypeError, ValueError, RecursionError) as error:
         raise Unsafe(str(error)) from error
-    return Written(state, writer.blobs, writer.has, writer.reordered)
+    writer.check_views()
+    return Written(state, writer.blobs, writer.has, writer.reordered, writer.has_torch)
 
 
 MakeArray = Callable[[int, str, tuple[int, ...], str], Array]
 
 
 _UNREADABLE: Final = (
-    ArithmeticError, AttributeError, EOFError, LookupError, RecursionError, TypeError, ValueError,
+    ArithmeticError, AttributeError, EOFError, ImportError, LookupError, RuntimeError, TypeError, ValueError,
 )  # fmt: skip
 """The errors that an invalid state can cause."""
 
@@ -323,7 +412,7 @@ def _check_structure(encoded: Any, origins: Origins) -> None:
                 raise Mismatch(f"there is no {path}")
             original, kind = origins.objects[path], encoded["is"]
             is_of_class = "class" not in encoded or _is_same_class(encoded["class"], _name(original))
-            if kind not in ("same", kind_of(original)) or not is_of_class:
+            if kind not in ("same", origins.find_kind(original)) or not is_of_class:
                 raise Mismatch(f"{path} is a {_name(original)}")
             if kind == "function" and list(cells_of(original)) != [name for name, _ in encoded["of"]]:
                 raise Mismatch(f"{path} has other variables")
@@ -356,8 +445,12 @@ class _Reader:
         # The object exists before it is filled, so that its parts can refer to it.
         if "at" in encoded:
             target = self._origins.objects[encoded["at"]]
-        elif kind in ("Array", "ndarray"):
+        elif kind in ("Array", "ndarray", "tensor", "storage"):
             target = None
+        elif kind == "defaultdict":
+            target = defaultdict(dict)
+        elif kind == "object":
+            target = torch_state.create_optimizer(encoded["class"])
         else:
             target = (_MAPPINGS.get(kind) or _COLLECTIONS[kind])()
         number = len(self._restored)
@@ -378,6 +471,11 @@ class _Reader:
                 )
             case "ndarray":
                 return self._ndarray(target, encoded)
+            case "storage":
+                return torch_state.restore_storage(target, self._bytes(encoded["blob"]), encoded["device"])
+            case "tensor":
+                variables = {name: self.read(variable) for name, variable in parts}
+                return torch_state.restore_tensor(target, encoded, variables)
             case "tuple" | "frozenset":
                 items = [self.read(item) for item in parts]
                 is_equal = kind == "frozenset" and items == list(target)

@@ -1,10 +1,10 @@
 """Detects whether an app keeps state outside its strategy from round to round.
 
 A snapshot contains the state of the strategy and the closure variables of its evaluation function. An app may
-keep more: a global variable, an object that cannot be saved, a file that it writes in each round. After a
-restart from a snapshot this state would be missing. So there is no snapshot if any of it changes. Everything
-that the app's own modules and functions can reach is checked when the strategy starts and at each snapshot.
-Libraries are assumed to keep no state.
+keep more: a global variable, or an object that cannot be saved. After a restart from a snapshot this state
+would be missing. So there is no snapshot if any of it changes. Everything that the app's own modules and
+functions can reach is checked when the strategy starts and at each snapshot. The models, optimizers and
+tensors of torch among it become part of the snapshot. Libraries are assumed to keep no state.
 """
 
 from __future__ import annotations
@@ -12,24 +12,22 @@ from __future__ import annotations
 import dataclasses
 import functools
 import io
-import os
-import pathlib
 import pickle
 import sys
 import types
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final
 
 from flwr.app import Array
 from flwr.serverapp import ServerApp
 
 from federation.flower import arrays as flower_arrays
-from federation.flower import messages, object_state, watch
+from federation.flower import messages, object_state, torch_state, watch
 from federation.wire import digests
 
 MAXIMUM_BYTES = 64 * 1024 * 1024
-"""The most bytes that are checked in one variable. Checking a data set of this size takes less than a tenth
-of a second. An app with larger variables gets no snapshots, so that its training is not slowed down.
+"""The default for the most bytes that are checked in one variable, which takes less than a tenth of a second.
+A script's client checks after each message. Snapshots are rare, and have no limit.
 """
 
 _CACHING: Final = type(functools.lru_cache(len))
@@ -43,8 +41,9 @@ _INTERNAL_ATTRIBUTES: Final = ("_abc_impl",)
 class _Hashing(io.RawIOBase):
     """A file that only computes the digest of what is written."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_limited: bool) -> None:
         super().__init__()
+        self._is_limited = is_limited
         self.digest = digests.start()
         self._bytes = 0
 
@@ -57,7 +56,7 @@ class _Hashing(io.RawIOBase):
     def count(self, count: int) -> None:
         """Count checked bytes. Raises: Unsafe if there are too many."""
         self._bytes += count
-        if self._bytes > MAXIMUM_BYTES:
+        if self._is_limited and self._bytes > MAXIMUM_BYTES:
             raise object_state.Unsafe(f"more than {MAXIMUM_BYTES} bytes")
 
 
@@ -106,10 +105,10 @@ class _DigestPickler(pickle.Pickler):
 
 
 def fingerprint(
-    name: str, value: object, is_saved: Callable[[object], bool] = lambda _: False
+    name: str, value: object, is_saved: Callable[[object], bool] = lambda _: False, *, is_limited: bool = True
 ) -> Fingerprint:
     """Return the digest of a variable's value, or raise Unsafe with the name of the variable."""
-    file = _Hashing()
+    file = _Hashing(is_limited=is_limited)
     pickler = _DigestPickler(file, is_saved)
     try:
         pickler.dump(value)
@@ -125,26 +124,51 @@ def fingerprint(
 
 
 class OutsideState:
-    """Everything that the app's code could reach when this instance was created.
+    """Everything that the app's code could reach when this instance was created."""
 
-    directory: the app's working directory, which is lost with the process. Raises: Unsafe.
-    """
+    def __init__(self, origins: object_state.Origins) -> None:
+        """Examine the app, and extend `origins` by its objects of torch. Raises: Unsafe."""
+        self._origins, self._is_of_app = origins, origins.is_of_app
+        self.torch_roots = self._find_torch_roots() if "torch" in sys.modules else {}
+        """The objects that a snapshot must have in addition to the strategy's."""
+        origins.extend(self.torch_roots)
+        self._opaque = self._fingerprint_opaque(self._is_saved_by_torch)
+        self._first = self._list_called_code(self._opaque)
+        self._before = self._fingerprints(self._first, self._is_origin)
 
-    def __init__(self, origins: object_state.Origins, directory: pathlib.Path) -> None:
-        self._origins, self._directory, self._is_of_app = origins, directory, origins.is_of_app
-        self._opaque = {
-            path: fingerprint(path, value)
-            for path, value in origins.objects.items()
-            if object_state.kind_of(value) == "opaque"
+    def _find_torch_roots(self) -> dict[str, object]:
+        opaque = self._fingerprint_opaque(torch_state.has_state)
+        variables = self._fingerprints(
+            self._list_called_code(opaque),
+            lambda value: torch_state.has_state(value) or self._is_origin(value),
+        )
+        return {
+            f"{name}#{index}": value
+            for name, at_start in sorted((opaque | variables).items())
+            for index, value in enumerate(filter(torch_state.has_state, at_start.references))
+            if self._origins.path_of(value) != name
         }
+
+    def _is_origin(self, value: object) -> bool:
+        return self._origins.path_of(value) is not None
+
+    def _is_saved_by_torch(self, value: object) -> bool:
+        return self._is_origin(value) and torch_state.has_state(value)
+
+    def _fingerprint_opaque(self, is_saved: Callable[[object], bool]) -> dict[str, Fingerprint]:
+        return {
+            path: fingerprint(path, value, is_saved, is_limited=False)
+            for path, value in self._origins.objects.items()
+            if self._origins.find_kind(value) == "opaque"
+        }
+
+    def _list_called_code(self, opaque: Mapping[str, Fingerprint]) -> list[object]:
         called: list[object] = [
             value if isinstance(value, object_state.CODE) else type(value)
-            for value in origins.objects.values()
+            for value in self._origins.objects.values()
         ]
-        called += [code for at_start in self._opaque.values() for code in at_start.code]
-        self._first = [code for code in called if self._is_own(code)]
-        self._files = self._list_files()
-        self._before = self._fingerprints(lambda value: origins.path_of(value) is not None)
+        called += [code for at_start in opaque.values() for code in at_start.code]
+        return [code for code in called if self._is_own(code)]
 
     def changed(self, is_saved: Callable[[object], bool]) -> str:
         """Return what has changed, as part of a sentence; empty if nothing has. Raises: Unsafe.
@@ -153,44 +177,35 @@ class OutsideState:
         """
         for path, at_start in self._opaque.items():
             value = self._origins.objects[path]
-            if is_saved(value) and fingerprint(path, value) != at_start:
+            if (
+                is_saved(value)
+                and fingerprint(path, value, self._is_saved_by_torch, is_limited=False) != at_start
+            ):
                 return f"{path}, a {type(value).__name__}, has changed and cannot be saved"
-        files = self._list_files()
-        for path in files.keys() | self._files.keys():
-            if files.get(path) != self._files.get(path):
-                return f"file {path} in its working directory was written"
-        now = self._fingerprints(is_saved)
+        now = self._fingerprints(self._first, is_saved)
         for place in now.keys() | self._before.keys():
             if now.get(place) != self._before.get(place):
                 return f"{place} has changed"
         return ""
 
-    def _list_files(self) -> dict[str, tuple[int, int]]:
-        files = {}
-        for folder, folders, names in os.walk(self._directory):
-            folders[:] = [name for name in folders if name != "__pycache__"]
-            for name in names:
-                path = pathlib.Path(folder, name)
-                status = path.lstat()
-                files[str(path.relative_to(self._directory))] = (status.st_size, status.st_mtime_ns)
-        return files
-
-    def _fingerprints(self, is_saved: Callable[[object], bool]) -> dict[str, Fingerprint]:
+    def _fingerprints(
+        self, called: list[object], is_saved: Callable[[object], bool]
+    ) -> dict[str, Fingerprint]:
         """Return the digests of all variables of the app's code, by name. Empty if none of its code is
         called.
         """
-        if not self._first:
+        if not called:
             return {}
         fingerprints: dict[str, Fingerprint] = {}
         visited: dict[int, object] = {}
-        waiting: list[object] = [*self._first, *self._modules()]
+        waiting: list[object] = [*called, *self._modules()]
         while waiting:
             code = waiting.pop()
             if id(code) in visited:
                 continue
             visited[id(code)] = code
             for name, value in _variables(code, is_saved):
-                fingerprints[name] = fingerprint(name, value, is_saved)
+                fingerprints[name] = fingerprint(name, value, is_saved, is_limited=False)
                 waiting.extend(
                     referenced for referenced in fingerprints[name].code if self._is_own(referenced)
                 )

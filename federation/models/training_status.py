@@ -97,6 +97,11 @@ def unused_clusters(status: Status) -> str:
     return status.condition(Condition.CONTRIBUTED).message
 
 
+def read_size_warning(status: Status) -> str:
+    """Return the sentences about sizes that may outgrow a limit; empty if there are none."""
+    return status.condition(Condition.SIZE_WARNING).message
+
+
 def of_simulation(status: Status) -> Status:
     """Return a status whose messages have the next steps of a simulation."""
     changed = {

@@ -520,7 +520,7 @@ class AggregatorHello(_message.Message):
     def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., exchange_address: _Optional[str] = ..., server_name: _Optional[str] = ..., bundle_sha256: _Optional[str] = ..., version: _Optional[str] = ...) -> None: ...
 
 class ProgressReport(_message.Message):
-    __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "disk_free_bytes", "disk_total_bytes", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited", "unevaluated_round", "unused_clusters")
+    __slots__ = ("round", "rounds_total", "phase", "message", "round_started_at", "clusters", "metrics", "disk_free_bytes", "disk_total_bytes", "bytes_sent", "bytes_received", "phase_seconds", "reason", "diverged", "asked", "reported", "awaited", "unevaluated_round", "unused_clusters", "size_reason", "size_warning")
     class PhaseSecondsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -547,6 +547,8 @@ class ProgressReport(_message.Message):
     AWAITED_FIELD_NUMBER: _ClassVar[int]
     UNEVALUATED_ROUND_FIELD_NUMBER: _ClassVar[int]
     UNUSED_CLUSTERS_FIELD_NUMBER: _ClassVar[int]
+    SIZE_REASON_FIELD_NUMBER: _ClassVar[int]
+    SIZE_WARNING_FIELD_NUMBER: _ClassVar[int]
     round: int
     rounds_total: int
     phase: str
@@ -566,7 +568,9 @@ class ProgressReport(_message.Message):
     awaited: _containers.RepeatedScalarFieldContainer[str]
     unevaluated_round: int
     unused_clusters: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, round: _Optional[int] = ..., rounds_total: _Optional[int] = ..., phase: _Optional[str] = ..., message: _Optional[str] = ..., round_started_at: _Optional[float] = ..., clusters: _Optional[_Iterable[_Union[ClusterProgress, _Mapping]]] = ..., metrics: _Optional[_Iterable[_Union[RoundMetrics, _Mapping]]] = ..., disk_free_bytes: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., phase_seconds: _Optional[_Mapping[str, float]] = ..., reason: _Optional[str] = ..., diverged: _Optional[str] = ..., asked: _Optional[int] = ..., reported: _Optional[int] = ..., awaited: _Optional[_Iterable[str]] = ..., unevaluated_round: _Optional[int] = ..., unused_clusters: _Optional[_Iterable[str]] = ...) -> None: ...
+    size_reason: str
+    size_warning: str
+    def __init__(self, round: _Optional[int] = ..., rounds_total: _Optional[int] = ..., phase: _Optional[str] = ..., message: _Optional[str] = ..., round_started_at: _Optional[float] = ..., clusters: _Optional[_Iterable[_Union[ClusterProgress, _Mapping]]] = ..., metrics: _Optional[_Iterable[_Union[RoundMetrics, _Mapping]]] = ..., disk_free_bytes: _Optional[int] = ..., disk_total_bytes: _Optional[int] = ..., bytes_sent: _Optional[int] = ..., bytes_received: _Optional[int] = ..., phase_seconds: _Optional[_Mapping[str, float]] = ..., reason: _Optional[str] = ..., diverged: _Optional[str] = ..., asked: _Optional[int] = ..., reported: _Optional[int] = ..., awaited: _Optional[_Iterable[str]] = ..., unevaluated_round: _Optional[int] = ..., unused_clusters: _Optional[_Iterable[str]] = ..., size_reason: _Optional[str] = ..., size_warning: _Optional[str] = ...) -> None: ...
 
 class ClusterProgress(_message.Message):
     __slots__ = ("cluster", "state", "reason", "message", "round", "examples", "last_update_at", "bytes_sent", "bytes_received", "transfer")

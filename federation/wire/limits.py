@@ -76,8 +76,9 @@ class MessageLimits:
         have a few thousand tensors. 65 536 leaves room for optimiser state per layer.
     array_bytes: one serialised array. 4 GiB is the embedding table of the largest open models in float32. The
         receiver needs memory for one whole array when it aggregates.
-    message_bytes: the header and all distinct arrays, whether they are sent or already held. 8 GiB is a model
-        of two billion float32 parameters. Updates are stored on disk before they are used.
+    message_bytes: the header and all distinct arrays, whether they are sent or already held. 1 TiB is the
+        most that spec.communication.maximumMessageBytes accepts, and the hub uses that field instead. At an
+        edge, the memory and the scratch space that its owner grants are the limit.
     """
 
     header_bytes: int = 16 * 1024**2
@@ -85,7 +86,7 @@ class MessageLimits:
     header_numbers: int = 2 * 1024**2
     arrays: int = MAX_HELD_ARRAYS
     array_bytes: int = 4 * 1024**3
-    message_bytes: int = 8 * 1024**3
+    message_bytes: int = 1024**4
 
 
 DEFAULT_MESSAGE_LIMITS = MessageLimits()

@@ -118,7 +118,12 @@ def _head(status: training_status.Status) -> Iterator[tuple[Text, int]]:
     metrics = training_status.metrics(status, deciding)
     if metrics:
         yield Text(f"round {metrics['round']}: {app_metrics.line(metrics['values'], deciding)}"), 1
-    warnings = (training_status.diverged, training_status.unevaluated, training_status.unused_clusters)
+    warnings = (
+        training_status.diverged,
+        training_status.unevaluated,
+        training_status.unused_clusters,
+        training_status.read_size_warning,
+    )
     for warning in filter(None, (read(status) for read in warnings)):
         yield Text(warning, style="yellow"), _SENTENCE_LINES
     if seconds := training_status.phase_seconds(status):

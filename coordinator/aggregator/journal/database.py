@@ -207,17 +207,22 @@ class Journal:
         return self.recovered[position][1] if position >= 0 else 0
 
     def compact(
-        self, snapshot: entries.Snapshot, attachment: bytes, late_messages: Mapping[str, tuple[str, str]]
+        self,
+        snapshot: entries.Snapshot,
+        attachment: bytes,
+        late_messages: Mapping[str, tuple[str, str]],
+        shared_segments: frozenset[int] = frozenset(),
     ) -> None:
         """Replace entries by a snapshot atomically.
 
         late_messages: messages whose late replies are still usable or may still arrive, with the type and
             group of the original message.
+        shared_segments: those that an earlier snapshot uses too. They stay after an error.
 
         Raises: DiskFullError, with nothing changed; OSError if the snapshot's arrays cannot be synced. Then
         its segments are deleted, so that they take no space from entries. JournalUnusableError.
         """
-        snapshot_segments = _collect_segments([snapshot])
+        snapshot_segments = _collect_segments([snapshot]) - shared_segments
         try:
             failpoints.reach("aggregator.snapshot-sync")
             self.segments.sync(snapshot_segments)  # other writers need not wait for this
@@ -258,7 +263,7 @@ class Journal:
                 )
                 self._connection.execute(
                     "update facts set value = max(value, ?) where name = 'format'",
-                    (str(schema.FORMATS[1 if snapshot.under_way is None else 2]),),
+                    (str(snapshot.needed_format),),
                 )
                 failpoints.reach("aggregator.snapshot-written")
                 self._connection.execute("commit")

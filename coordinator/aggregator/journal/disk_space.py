@@ -7,7 +7,9 @@ training's clock is stopped until all writers have found space. Thread-safe.
 from __future__ import annotations
 
 import os
+import shutil
 import sqlite3
+import sys
 import tempfile
 import threading
 from collections.abc import Callable
@@ -38,6 +40,14 @@ class DiskSpace:
         self._lock = threading.Lock()
         self._needed_bytes: dict[str, int] = {}
         self._listener: Callable[[str], object] | None = None
+
+    def measure_free_bytes(self) -> int:
+        """Return the free space. A file system that does not report its size counts as unlimited."""
+        try:
+            usage = shutil.disk_usage(self._directory)
+        except OSError:
+            return sys.maxsize
+        return usage.free if usage.total else sys.maxsize
 
     def listen(self, listener: Callable[[str], object]) -> None:
         """Call `listener` with a sentence when the disk is full, and with an empty string when all writers

@@ -165,6 +165,25 @@ class KeptReply(Entry):
     group_id: str
 
 
+class SavedFile(Entry):
+    """A file, directory or symbolic link in the app's working directory. mode: as `stat` returns it."""
+
+    name: str
+    mode: int
+    modified_ns: int
+    content: StoredArray | None = None
+    link: str = ""
+
+
+class SavedDirectory(Entry):
+    """What the app has changed in its working directory since a strategy's start."""
+
+    files: tuple[SavedFile, ...]
+    removed: tuple[str, ...]
+    first_directories: tuple[str, ...]
+    """The directories that existed at the start."""
+
+
 class Snapshot(Entry):
     """The state after some rounds of a start, which replaces their entries.
 
@@ -195,13 +214,25 @@ class Snapshot(Entry):
 
     None: the snapshot belongs to Flower's own loop, which waits for all replies.
     """
+    directory: SavedDirectory | None = None
+    has_torch: bool = False
+    """Whether the state has objects of torch."""
+
+    @property
+    def needed_format(self) -> int:
+        """The oldest format of a journal whose readers restore all of this snapshot."""
+        if self.directory is not None or self.has_torch:
+            return 4
+        return 2 if self.under_way is None else 3
 
     @pydantic.model_serializer(mode="wrap")
     def _as_before(self, write: pydantic.SerializerFunctionWrapHandler) -> dict[str, object]:
-        """Omit `under_way` for Flower's own loop, because older formats do not have it."""
+        """Omit the unused fields that older formats do not have."""
         fields: dict[str, object] = write(self)
         if self.under_way is None:
             del fields["under_way"]
+        if self.directory is None and not self.has_torch:
+            del fields["directory"], fields["has_torch"]
         return fields
 
 
@@ -215,10 +246,13 @@ _ADAPTER: pydantic.TypeAdapter[Any] = pydantic.TypeAdapter(Any)
 
 
 def stored_in(entry: Any) -> tuple[StoredArray, ...]:
-    """Return the arrays of an entry whose bytes are in segments."""
+    """Return the arrays and files of an entry whose bytes are in segments."""
     if not isinstance(entry, Received | Snapshot):
         return ()
-    return tuple(array for array in entry.arrays if array.segment)
+    places = list(entry.arrays)
+    if isinstance(entry, Snapshot) and entry.directory is not None:
+        places += [file.content for file in entry.directory.files if file.content is not None]
+    return tuple(place for place in places if place.segment)
 
 
 def reply_bytes(entry: Any, attachment: bytes) -> int:

@@ -44,6 +44,19 @@ class Rule:
         return grown_bytes >= max(self.replies_bytes, self.times_its_size * snapshot_bytes)
 
 
+def is_space_short(*, free_bytes: int, round_bytes: int, snapshot_bytes: int, remaining_rounds: int) -> bool:
+    """Whether a snapshot cannot wait for the rule.
+
+    If it waits, the volume must take the next round, the snapshot, and the replies that arrive while that is
+    written. As much again is left for the other trainings on the volume.
+
+    remaining_rounds: at most 0 if unknown.
+    """
+    if remaining_rounds > 0 and (remaining_rounds + 1) * round_bytes <= free_bytes:
+        return False  # all replies fit, and so does the final model
+    return round_bytes > 0 and free_bytes < 2 * (2 * round_bytes + snapshot_bytes)
+
+
 def replaced_numbers(
     numbered_entries: Sequence[tuple[int, entries.Any]],
     snapshot: entries.Snapshot,

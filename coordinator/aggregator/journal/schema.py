@@ -14,9 +14,10 @@ from __future__ import annotations
 import hashlib
 from collections.abc import Mapping
 
-FORMATS = (1, 2, 3)
+FORMATS = (1, 2, 3, 4)
 """The formats that this version reads. A new journal has the first format, which the previous version can
 read too. Its first snapshot changes it to the second, and a snapshot of an app's own loop to the third.
+A snapshot with files or with objects of torch changes it to the fourth.
 """
 
 INDEX = "journal.sqlite"

@@ -13,6 +13,7 @@ that edge's update. Apps that train a part of a model should return only that pa
 from __future__ import annotations
 
 import contextlib
+import os
 import re
 import threading
 import weakref
@@ -184,6 +185,19 @@ class Segments:
                 file = self._files.get(number)
             if file is not None:
                 file.sync()
+
+    def release(self, number: int) -> None:
+        """Close a synced segment with its last region, because a process may have few open files."""
+        with self._lock:
+            self._files.pop(number, None)
+
+    def measure_bytes(self) -> int:
+        """Return the size of all segments, for an estimate. Errors of the disk make it too low."""
+        total_bytes = 0
+        with self._lock, contextlib.suppress(OSError), os.scandir(self._directory) as files:
+            for file in files:
+                total_bytes += file.stat().st_size
+        return total_bytes
 
     def numbers(self) -> list[int]:
         """Return the numbers of the existing segments, ascending."""

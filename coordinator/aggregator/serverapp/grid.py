@@ -22,6 +22,7 @@ from coordinator.aggregator.journal import entries, replay
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history as history_module
 from coordinator.aggregator.serverapp import observer, round_metrics
+from coordinator.aggregator.sizing import monitor
 from federation.api import gate_terms
 from federation.flower import arrays as flower_arrays
 from federation.flower import kept_rounds
@@ -74,6 +75,7 @@ class HanseGrid(Grid):
         *,
         run: Run,
         training_observer: observer.TrainingObserver | None = None,
+        sizes: monitor.SizeMonitor | None = None,
         is_legacy: bool = False,
         spool_directory: Path | None = None,
         on_round: Callable[[int], None] = lambda number: None,
@@ -84,6 +86,7 @@ class HanseGrid(Grid):
         """Store the driver, the journal and the run.
 
         training_observer: gets the models and evaluations in all messages, also in those of the journal.
+        sizes: checks each round before it is sent.
         is_legacy: the app uses the older API, so a batch is one message and not a phase of a round.
         spool_directory: where the bytes of a large model are stored after it was sent; None: in memory.
         on_round: called with the number of a round when its first messages are sent.
@@ -94,6 +97,7 @@ class HanseGrid(Grid):
         self._progress = progress
         self._history = history
         self._run = run
+        self._sizes = sizes
         self._observer = training_observer or observer.TrainingObserver(progress, driver)
         self._is_legacy = history.in_phases = is_legacy
         self._clusters = {node.node: node.cluster for node in history.known_nodes}
@@ -241,7 +245,23 @@ class HanseGrid(Grid):
         if phase.number != self._round:
             self._round = phase.number
             self._on_round(phase.number)
+        self._check_sizes(phase)
         return phase
+
+    def _check_sizes(self, phase: Phase) -> None:
+        """Raise TrainingOverError if the model is too large for the round to succeed."""
+        if self._sizes is None or phase.arrays is None or phase.kinds != {events.Kind.TRAIN}:
+            return
+        is_whole_round = self._observer.has_flowers_loop or len(phase.sent) >= len(self._clusters)
+        refusal = self._sizes.check_round(
+            phase.number,
+            [outgoing.header for _, outgoing in phase.sent],
+            phase.arrays,
+            clusters=len(phase.sent) if is_whole_round else len(self._clusters),
+            is_whole_round=is_whole_round,
+        )
+        if refusal is not None and not self._history.is_replaying:
+            self._driver.end(refusal.reason, refusal.message)
 
     def _assign_ids(self, phase: Phase, *, waits: bool) -> replay.Batch:
         """Assign ids to the messages."""

@@ -2,8 +2,8 @@
 
 federation/flower/kept_rounds.py reports when a round of Flower's loop is over, and can skip known rounds.
 This module decides whether a snapshot is possible and worth its cost, writes it while the clients train, and
-restores it when an app runs again. If snapshots are impossible, an app keeps its whole journal, and the log
-has the reason.
+restores it when an app runs again. If snapshots are impossible, an app keeps its whole journal, and the
+condition SizeWarning has the reason.
 """
 
 from __future__ import annotations
@@ -19,8 +19,9 @@ from flwr.app import Array
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.journal import database, entries, errors, retention, segments
+from coordinator.aggregator.serverapp import app_files, observer
 from coordinator.aggregator.serverapp import call_history as history_module
-from coordinator.aggregator.serverapp import observer
+from coordinator.aggregator.sizing import checks, monitor
 from federation.flower import kept_rounds, object_state, outside_state
 from federation.telemetry import logs
 from federation.wire import codec, digests
@@ -42,10 +43,13 @@ class _Start:
     arguments: Mapping[str, object]
     origins: object_state.Origins
     outside: outside_state.OutsideState
+    files: app_files.AppFiles
     sends_again: bool
     round: int
     grown_bytes: int
     snapshot_bytes: int = 0
+    new_file_bytes: int = 0
+    """Not a part of `snapshot_bytes`. With a new file in each round, no snapshot would ever be due."""
 
 
 class Compaction:
@@ -57,6 +61,7 @@ class Compaction:
         journal: database.Journal,
         progress: progress_collector.Collector,
         training_observer: observer.TrainingObserver,
+        sizes: monitor.SizeMonitor,
         *,
         directory: pathlib.Path,
         is_of_app: Callable[[str], bool],
@@ -76,6 +81,7 @@ class Compaction:
             progress,
             training_observer,
         )
+        self._sizes = sizes
         self._directory, self._is_of_app = directory, is_of_app
         self._rule = rule or rule_of(os.environ.get(RULE_VARIABLE, ""))
         self._extend_rounds = extend_rounds
@@ -87,25 +93,31 @@ class Compaction:
         self, roots: Mapping[str, object], num_rounds: int, *, sends_again: bool = False
     ) -> kept_rounds.Past | None:
         self._start = None
+        self._sizes.on_start(roots["strategy"], roots["initial_arrays"])
         names = ("strategy", "train_config", "evaluate_config", "evaluate_fn", kept_rounds.SHOULD_STOP)
         arguments = {name: roots[name] for name in names if name in roots}
-        origins, outside, why = self._inspect(arguments | {"initial_arrays": roots["initial_arrays"]})
+        origins, files, outside, why = self._inspect(arguments | {"initial_arrays": roots["initial_arrays"]})
 
         def restore(snapshot: entries.Snapshot, attachment: bytes) -> dict[str, Any]:
-            if origins is None:
+            if origins is None or files is None:
                 raise ValueError(f"nothing can be restored: {why}")
-            return self._restored(snapshot, attachment, origins)
+            restored = self._restored(snapshot, attachment, origins)
+            if snapshot.directory is not None:
+                files.restore(snapshot.directory)
+            return restored
 
         began = self._history.begin_start(num_rounds, restore, may_grow=self._extend_rounds is not None)
-        if why:
-            log.info("no snapshots of this app", detail=why)
+        self._set_obstacle(why if began else "the strategy does not run on the ServerApp's main thread")
         if began is None or origins is None or (outside is None and began[1] is None):
             return None if self._extend_rounds is None else kept_rounds.Past()
         place, snapshot, past = began
         saved_round = 0 if snapshot is None else snapshot.round
-        if outside is not None:  # an older release may have made a snapshot without noticing the cause
+        # An older release may have made a snapshot without noticing the obstacle.
+        if outside is not None and files is not None:
             grown_bytes = self._journal.grown_bytes
-            self._start = _Start(place, arguments, origins, outside, sends_again, saved_round, grown_bytes)
+            self._start = _Start(
+                place, arguments, origins, outside, files, sends_again, saved_round, grown_bytes
+            )
         if snapshot is None or past is None:
             return kept_rounds.Past()
         self._observer.numbering.restored(saved_round)
@@ -124,67 +136,143 @@ class Compaction:
             return
         again = tuple(under_way) if start.sends_again else None
         if not self._history.can_snapshot(again):
+            if self._journal.grown_bytes > start.grown_bytes:  # otherwise the rounds were replayed
+                self._set_obstacle("the ServerApp also uses the Grid outside its strategy's loop")
             return
+        is_urgent = self._is_space_short(start, server_round)
+        if is_urgent:
+            self._wait_for_writer()
         if self._writing is not None and not self._writing.done():
             return
         try:
-            progress = {"model-round": self._observer.round, **self._progress.export_state()}
-            watched = {"progress": progress, "choice": self._observer.choice.state()}
-            serialized = object_state.write({**start.arguments, **roots, **watched}, start.origins)
-            start.snapshot_bytes = len(serialized.state) + sum(map(len, serialized.blobs))
-            if why := start.outside.changed(serialized.has):
-                raise object_state.Unsafe(why)
+            serialized = self._serialize(start, roots)
         except Exception as error:  # Unsafe, or any exception of the app's objects
-            log.info("no snapshots of this app", detail=str(error))
+            self._set_obstacle(str(error))
             self._start = None
             return
-        if serialized.reordered:  # the set may have changed by the next snapshot
-            log.info("snapshot not written", detail=f"the set {serialized.reordered[0]} would lose its order")
-            start.round, start.grown_bytes = server_round, self._journal.grown_bytes
-            return
-        if not self._is_due(start, server_round):  # this snapshot is larger than the last one
-            return
         try:
-            snapshot, late_messages = self._history.draft_snapshot(start.place, server_round, again)
+            self._begin_snapshot(start, server_round, serialized, again)
         except errors.JournalUnusableError:
             return  # the next write reports it
+        except (object_state.Unsafe, OSError) as error:  # the cause may be gone by the next snapshot
+            self._set_obstacle(str(error))
+            start.round, start.grown_bytes = server_round, self._journal.grown_bytes
+        if is_urgent:  # the next replies need the space that this snapshot frees
+            self._wait_for_writer()
+
+    def _serialize(self, start: _Start, roots: Mapping[str, object]) -> object_state.Written:
+        progress = {"model-round": self._observer.round, **self._progress.export_state()}
+        watched = {"progress": progress, "choice": self._observer.choice.state()}
+        serialized = object_state.write(
+            {**start.arguments, **roots, **watched, **start.outside.torch_roots}, start.origins
+        )
+        if why := start.outside.changed(serialized.has):
+            raise object_state.Unsafe(why)
+        return serialized
+
+    def _begin_snapshot(
+        self,
+        start: _Start,
+        server_round: int,
+        serialized: object_state.Written,
+        again: tuple[str, ...] | None,
+    ) -> None:
+        """Copy the app's files, and have the rest written. Raises: Unsafe, OSError, JournalUnusableError."""
+        if serialized.reordered:
+            raise object_state.Unsafe(f"the set {serialized.reordered[0]} would lose its order")
+        changes = start.files.find_changes()
+        replies_bytes = server_round * self._measure_round_bytes(start, server_round)
+        if start.files.count_new_bytes(changes) > max(replies_bytes, segments.SEGMENT_BYTES):
+            raise object_state.Unsafe("the ServerApp's files are larger than all replies")
+        start.snapshot_bytes = len(serialized.state) + sum(map(len, serialized.blobs))
+        start.new_file_bytes = start.files.count_new_bytes(changes)
+        if not self._is_due(start, server_round):  # this snapshot is larger than the last one
+            return
+        snapshot, late_messages = self._history.draft_snapshot(start.place, server_round, again)
+        snapshot = snapshot.model_copy(
+            update={"directory": start.files.save(changes), "has_torch": serialized.has_torch}
+        )
+        earlier_file_bytes = self._sizes.journal_state.file_bytes or changes.total_bytes
+        added_file_bytes = max(changes.total_bytes - earlier_file_bytes, 0)
+        self._sizes.journal_state = checks.JournalState(
+            snapshot_bytes=start.snapshot_bytes,
+            file_bytes=changes.total_bytes,
+            file_bytes_per_round=added_file_bytes // max(server_round - start.round, 1),
+        )
         start.round, start.grown_bytes = server_round, self._journal.grown_bytes
-        self._writing = self._writer.submit(self._write, snapshot, late_messages, serialized)
+        self._writing = self._writer.submit(
+            self._write, snapshot, late_messages, serialized, start.files, changes
+        )
+
+    def _wait_for_writer(self) -> None:
+        if self._writing is not None:
+            concurrent.futures.wait([self._writing])
+
+    def _set_obstacle(self, why: str) -> None:
+        """Set why the journal keeps every reply; empty if it does not."""
+        if why and why != self._sizes.journal_state.obstacle:
+            log.info("no snapshots of this app", detail=why)
+        self._sizes.journal_state = checks.JournalState(obstacle=why)
 
     def after(self, num_rounds: int) -> int:
         return num_rounds if self._extend_rounds is None else self._extend_rounds(num_rounds)
 
     def _is_due(self, start: _Start, server_round: int) -> bool:
         grown = self._journal.grown_bytes - start.grown_bytes
-        return self._rule.is_due(grown, server_round - start.round, start.snapshot_bytes, server_round)
+        is_due = self._rule.is_due(grown, server_round - start.round, start.snapshot_bytes, server_round)
+        return is_due or self._is_space_short(start, server_round)
+
+    def _is_space_short(self, start: _Start, server_round: int) -> bool:
+        return retention.is_space_short(
+            free_bytes=self._journal.disk_space.measure_free_bytes(),
+            round_bytes=self._measure_round_bytes(start, server_round),
+            # Before the first snapshot, assume that it is as large as all that it replaces.
+            snapshot_bytes=start.snapshot_bytes + start.new_file_bytes
+            or self._journal.grown_bytes - start.grown_bytes,
+            remaining_rounds=start.place.rounds - server_round,
+        )
+
+    def _measure_round_bytes(self, start: _Start, server_round: int) -> int:
+        return (self._journal.grown_bytes - start.grown_bytes) // max(server_round - start.round, 1)
 
     def _inspect(
         self, roots: Mapping[str, object]
-    ) -> tuple[object_state.Origins | None, outside_state.OutsideState | None, str]:
+    ) -> tuple[
+        object_state.Origins | None, app_files.AppFiles | None, outside_state.OutsideState | None, str
+    ]:
         """Return the objects at the beginning of a start, or why they cannot be examined."""
-        origins = None
+        origins = files = None
         try:
             origins = object_state.Origins(roots, self._is_of_app)
-            outside = outside_state.OutsideState(origins, self._directory)
+            files = app_files.AppFiles(self._directory, self._journal.segments)
+            outside = outside_state.OutsideState(origins)
         except Exception as error:  # an app's objects may raise anything, and the training continues
-            return origins, None, str(error) or type(error).__name__
-        return origins, outside, ""
+            return origins, files, None, str(error) or type(error).__name__
+        return origins, files, outside, ""
 
     def _write(
         self,
         snapshot: entries.Snapshot,
         late_messages: Mapping[str, tuple[str, str]],
         serialized: object_state.Written,
+        files: app_files.AppFiles,
+        changes: app_files.Changes,
     ) -> None:
         """Write a snapshot in a separate thread, while the clients train."""
         try:
-            stored, small = self._stored(serialized)
+            try:
+                stored, small = self._stored(serialized)
+            except OSError:
+                of_files = {place.segment for place in entries.stored_in(snapshot)}
+                self._journal.segments.drop(of_files - files.stored_segments)
+                raise
             entry = snapshot.model_copy(update={"state_bytes": len(serialized.state), "arrays": stored})
-            self._journal.compact(entry, serialized.state + small, late_messages)
+            self._journal.compact(entry, serialized.state + small, late_messages, files.stored_segments)
         except (errors.JournalUnusableError, OSError) as error:
             # Nothing is lost: the entries stay. The next write reports a broken journal.
             log.warning("snapshot not written", detail=str(error))
             return
+        files.confirm(changes, snapshot.directory)
         log.info("rounds compacted", round=snapshot.round)
 
     def _stored(self, serialized: object_state.Written) -> tuple[tuple[entries.StoredArray, ...], bytes]:

@@ -325,6 +325,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         *_blocked(plan),
         *_unevaluated(snap),
         *_unused_clusters(snap),
+        *_warn_of_sizes(snap),
         *_masked(snap),
         *older_aggregators.build_conditions(snap, is_running=plan.stage in desired.ACTIVE),
         *_diverged(snap),
@@ -361,6 +362,14 @@ def _unused_clusters(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         "nothing there. The clusters' entries have the causes."
     )
     return [conditions.condition(Condition.CONTRIBUTED, False, Reason.NO_UPDATE_COUNTED, message)]
+
+
+def _warn_of_sizes(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
+    """Return the aggregator's warning about sizes. It stays without an aggregator."""
+    progress, before = snap.aggregator.progress, snap.training.status.condition(Condition.SIZE_WARNING)
+    if not progress.size_reason:
+        return [before.stored()] if before.type and not progress.round else []
+    return [conditions.condition(Condition.SIZE_WARNING, True, progress.size_reason, progress.size_warning)]
 
 
 def _masked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:

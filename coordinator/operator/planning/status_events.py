@@ -61,7 +61,12 @@ def between(before: Status, now: Status) -> tuple[Record, ...]:
     if diverged.type and not before.condition(diverged.type).type:
         events.append(Record(diverged.reason, diverged.message, warning=True))
     for lack in map(
-        now.condition, (reasons.TrainingCondition.EVALUATED, reasons.TrainingCondition.CONTRIBUTED)
+        now.condition,
+        (
+            reasons.TrainingCondition.EVALUATED,
+            reasons.TrainingCondition.CONTRIBUTED,
+            reasons.TrainingCondition.SIZE_WARNING,
+        ),
     ):
         if lack.type and not before.condition(lack.type).type:
             events.append(Record(lack.reason, lack.message, warning=True))

@@ -45,8 +45,8 @@ WORK = pathlib.PurePosixPath("/var/lib/hanse/work")
 
 SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108
 
-WORK_SIZE, SCRATCH_SIZE = "32Gi", "8Gi"
-"""How many bytes a ServerApp may write before its pod is evicted."""
+SCRATCH_SIZE = "8Gi"
+"""How many bytes a ServerApp may write to /tmp before its pod is evicted."""
 
 COORDINATOR_LABELS = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/component": "coordinator"}
 """The labels of the pods to which an aggregator may connect. Any of them may be the leader."""
@@ -117,7 +117,7 @@ class PodLauncher:
             raise runtimes.WorkloadNotStarted(
                 name, "the hub does not know the aggregators' image; set HANSE_AGGREGATOR_IMAGE"
             )
-        mounts = _mounts(store, self.kubernetes.models_claim, one_node) + _first_mounts(first, first_on_one)
+        mounts = _mounts(store, self.kubernetes, one_node) + _first_mounts(first, first_on_one)
         # Also an app without packages must not change those of others.
         mounts += (package_mounts.store(claim, one_node=one_node), *data_mounts)
         workload = await self._workload(name, training, clusters, store, first, mounts, address)
@@ -209,6 +209,7 @@ class PodLauncher:
             credential_directory=pathlib.Path(WORK / "credentials"),
             initial_credentials=pathlib.Path(CREDENTIALS),
             listen_address=f"0.0.0.0:{PORT}",
+            scratch_bytes=int(meta.quantity(self.kubernetes.aggregator_scratch_size)),
             work_directory=pathlib.Path(WORK),
             # The process creates this directory. If kubelet created it, it would belong to root.
             journal_directory=_journal_of(training),
@@ -275,9 +276,7 @@ class PodLauncher:
                 namespace=training.namespace,
                 labels=_labels(training, "tidy"),
                 # Run on the node where other pods use the claim. That works with all access modes.
-                mounts=_mounts(
-                    dataclasses.replace(store, secret=""), self.kubernetes.models_claim, one_node=True
-                ),
+                mounts=_mounts(dataclasses.replace(store, secret=""), self.kubernetes, one_node=True),
                 egress=(),
                 service_account=cluster_objects.AGGREGATOR_ACCOUNT,
             ),
@@ -323,14 +322,16 @@ class PodLauncher:
             termination_log=pathlib.Path(runtimes.TERMINATION_LOG),
         )
         mounts = [
-            runtimes.Mount(WORK, {"emptyDir": {"sizeLimit": WORK_SIZE}}, read_only=False),
+            runtimes.Mount(
+                WORK, {"emptyDir": {"sizeLimit": self.kubernetes.aggregator_scratch_size}}, read_only=False
+            ),
             runtimes.Mount(ROUNDS, _history_of(training.object_uid)),
         ]
         if model:
             # It only reads the claim, on the node where other pods use it.
             mounts += [
                 dataclasses.replace(mount, read_only=True)
-                for mount in _mounts(store, self.kubernetes.models_claim, one_node=True)
+                for mount in _mounts(store, self.kubernetes, one_node=True)
                 if mount.path not in (WORK, SCRATCH)
             ]
         if mlflow.credentials is not None:
@@ -444,12 +445,14 @@ def _secret(path: pathlib.PurePosixPath, name: str) -> runtimes.Mount:
     return runtimes.Mount(path, {"secret": {"secretName": name, "defaultMode": 0o440}})
 
 
-def _mounts(store: prerequisites.ModelStore, own_claim: str, one_node: bool) -> tuple[runtimes.Mount, ...]:
+def _mounts(
+    store: prerequisites.ModelStore, settings: hub_config.KubernetesConfig, one_node: bool
+) -> tuple[runtimes.Mount, ...]:
     mounts = [
-        runtimes.Mount(WORK, {"emptyDir": {"sizeLimit": WORK_SIZE}}, read_only=False),
+        runtimes.Mount(WORK, {"emptyDir": {"sizeLimit": settings.aggregator_scratch_size}}, read_only=False),
         runtimes.Mount(SCRATCH, {"emptyDir": {"sizeLimit": SCRATCH_SIZE}}, read_only=False),
     ]
-    claim = {"persistentVolumeClaim": {"claimName": store.claim or own_claim}}
+    claim = {"persistentVolumeClaim": {"claimName": store.claim or settings.models_claim}}
     path = pathlib.PurePosixPath(prerequisites.MOUNT)
     mounts.append(
         runtimes.Mount(path, claim, read_only=False, one_node=one_node, volume=package_mounts.VOLUME)

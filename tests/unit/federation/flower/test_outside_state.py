@@ -81,10 +81,6 @@ def defaults(number, known=[]):
     known.append(number)
 
 
-def writes(directory):
-    (directory / "best.txt").write_text("round 1")
-
-
 def set_global():
     global best
     best = 1.0
@@ -150,14 +146,13 @@ def an_array_in_anothers_place(app: ModuleType) -> None:
         (lambda app: app.counting(1, None), "attributes of an_app_of_a_test.counting has changed"),
         (lambda app: app.decorated(1), "seen of an_app_of_a_test.decorated has changed"),
         (lambda app: app.defaults(1), "defaults of an_app_of_a_test.defaults has changed"),
-        (lambda app: app.writes(Path(app.__file__).parent), "best.txt in its working directory was written"),
     ],
 )
 def test_what_is_remembered_is_named(
-    app: ModuleType, tmp_path: Path, does: Callable[[ModuleType], object], says: str
+    app: ModuleType, does: Callable[[ModuleType], object], says: str
 ) -> None:
-    """All that a round's code can reach in the app's own modules, and the app's directory."""
-    changed = outside_from(app.evaluate, tmp_path)
+    """All that a round's code can reach in the app's own modules."""
+    changed = outside_from(app.evaluate)
     assert changed() == ""
     does(app)
     if says:
@@ -166,92 +161,97 @@ def test_what_is_remembered_is_named(
         assert changed() == ""
 
 
-def test_what_was_there_is_held(app: ModuleType, tmp_path: Path) -> None:
+def test_what_was_there_is_held(app: ModuleType) -> None:
     """The one after the next is made where the first one stood, if that is free: it is not the same."""
     for _ in range(20):
-        changed = outside_from(app.evaluate, tmp_path)
+        changed = outside_from(app.evaluate)
         app.steps()
         app.steps()
         assert changed().endswith("has changed")
 
 
-def test_what_a_strategy_delegates_to_is_looked_at(app: ModuleType, tmp_path: Path) -> None:
+def test_what_a_strategy_delegates_to_is_looked_at(app: ModuleType) -> None:
     """A stock strategy that one of the app's own has in a closure: no snapshot has what it remembers."""
     strategy, hidden = app.delegating()
     assert isinstance(strategy, strategies.Strategy)
-    changed = outside_from(strategy, tmp_path)
+    changed = outside_from(strategy)
     assert changed() == ""
     hidden.m_t = {"0": np.ones(3)}
     assert "hidden of an_app_of_a_test.delegating" in changed()
 
 
-def test_code_within_what_cannot_be_looked_into_is_looked_at(app: ModuleType, tmp_path: Path) -> None:
+def test_code_within_what_cannot_be_looked_into_is_looked_at(app: ModuleType) -> None:
     """An evaluation function with bound arguments can change global variables like any other function."""
-    changed = outside_from(functools.partial(app.evaluate, 1), tmp_path)
+    changed = outside_from(functools.partial(app.evaluate, 1))
     assert changed() == ""
     app.set_global()
     assert "best has changed" in changed()
     aggregation = strategies.FedAvg(train_metrics_aggr_fn=functools.partial(app.evaluate, 1))
-    changed = outside_from(aggregation, tmp_path)
+    changed = outside_from(aggregation)
     app.history.append(1)
     assert "history has changed" in changed()
 
 
-def test_what_is_cached_is_not_safe(app: ModuleType, tmp_path: Path) -> None:
+def test_what_is_cached_is_not_safe(app: ModuleType) -> None:
     """A function of the app's own that remembers what it returned: who has it may write to it."""
-    changed = outside_from(app.evaluate, tmp_path)
+    changed = outside_from(app.evaluate)
     app.loaded("data")
     with pytest.raises(object_state.Unsafe, match=r"what an_app_of_a_test.loaded has cached"):
         changed()
 
 
-def outside_from(root: object, directory: Path) -> Callable[[], str]:
+def outside_from(root: object) -> Callable[[], str]:
     """Start with a strategy or a function. Return the check that precedes each snapshot."""
     origins = object_state.Origins({"root": root}, lambda name: name == MODULE)
-    outside = outside_state.OutsideState(origins, directory)
+    outside = outside_state.OutsideState(origins)
     return lambda: outside.changed(object_state.write({"root": root}, origins).has)
 
 
-def test_an_attribute_that_cannot_be_saved_must_not_change(tmp_path: Path) -> None:
+def test_an_attribute_that_cannot_be_saved_must_not_change() -> None:
     counter = collections.Counter(a=1)
-    changed = outside_from([counter], tmp_path)
+    changed = outside_from([counter])
     assert changed() == ""
     counter["a"] += 1
     assert "root[0], a Counter, has changed" in changed()
     with pytest.raises(object_state.Unsafe, match="a lock cannot be compared"):
-        outside_from([threading.Lock()], tmp_path)
+        outside_from([threading.Lock()])
 
 
-def test_what_says_nothing_is_not_safe(app: ModuleType, tmp_path: Path) -> None:
+def test_what_says_nothing_is_not_safe(app: ModuleType) -> None:
     """A lock, and what lies beside one; it is named."""
     app.local = app.threading.Lock()
     with pytest.raises(object_state.Unsafe, match=r"an_app_of_a_test.local: a lock cannot be compared"):
-        outside_from(app.evaluate, tmp_path)
+        outside_from(app.evaluate)
 
 
-def test_what_is_too_much_is_not_safe(
-    app: ModuleType, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    """To look at it would hold the training up each time."""
-    monkeypatch.setattr(outside_state, "MAXIMUM_BYTES", 500)
-    with pytest.raises(object_state.Unsafe, match="table: more than 500 bytes"):
-        outside_from(app.evaluate, tmp_path)
+def test_a_large_test_set_is_compared_and_not_saved(app: ModuleType) -> None:
+    app.table = np.zeros(outside_state.MAXIMUM_BYTES + 1, np.uint8)
+    with pytest.raises(object_state.Unsafe, match="table: more than"):
+        outside_state.fingerprint("table", app.table)
+    changed = outside_from(app.evaluate)
+    assert changed() == ""
+    roots = {"images": app.table, "labels": np.zeros((9, 3))[:, 0]}
+    origins = object_state.Origins(roots, lambda _: False)
+    outside_state.OutsideState(origins)
+    assert not object_state.write(roots, origins).blobs
+
+    app.table[-1] = 1
+    assert "table has changed" in changed()
+    assert len(object_state.write(roots, origins).blobs) == 1
 
 
-def test_libraries_are_trusted(app: ModuleType, tmp_path: Path) -> None:
-    """Where no code of the app's own is called, none is looked at; its files are all the same."""
-    changed = outside_from(importlib.import_module, tmp_path)
+def test_libraries_are_trusted(app: ModuleType) -> None:
+    """Where no code of the app's own is called, none is looked at."""
+    changed = outside_from(importlib.import_module)
     app.set_global()
     assert changed() == ""
-    (tmp_path / "results.csv").touch()
-    assert "results.csv" in changed()
 
 
-def test_the_state_behind_a_built_in_method_is_noticed(tmp_path: Path) -> None:
+def test_the_state_behind_a_built_in_method_is_noticed() -> None:
     strategy = strategies.FedAvg()
     vars(strategy).update(next_rate=iter([0.1, 0.2]).__next__, draw=random.random)
     origins = object_state.Origins({"strategy": strategy}, lambda _: False)
-    outside = outside_state.OutsideState(origins, tmp_path)
+    outside = outside_state.OutsideState(origins)
     in_a_module = outside_state.fingerprint("rates", [vars(strategy)["next_rate"], random.random])
 
     random.random()

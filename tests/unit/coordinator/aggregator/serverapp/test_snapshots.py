@@ -13,6 +13,7 @@ from flwr.app import ArrayRecord, ConfigRecord
 from flwr.serverapp.strategy import FedAvg
 
 from coordinator.aggregator.serverapp import call_history, snapshots
+from coordinator.aggregator.sizing import checks
 from federation.flower import kept_rounds
 
 
@@ -27,14 +28,16 @@ def test_a_strategy_that_cannot_be_kept(
     """
     strategy = FedAvg()
     strategy.lock = threading.Lock()  # type: ignore[attr-defined]
+    sizes = SimpleNamespace(on_start=lambda *_: None, journal_state=checks.JournalState())
     keeper = snapshots.Compaction(
         cast(
             "call_history.History",
             SimpleNamespace(begin_start=lambda *_, **__: (call_history.StrategyStart(1, 3, 0), None, None)),
         ),
+        cast("Any", SimpleNamespace(segments=None)),
         cast("Any", None),
         cast("Any", None),
-        cast("Any", None),
+        cast("Any", sizes),
         directory=tmp_path,
         is_of_app=lambda name: False,
         extend_rounds=extend_rounds,
@@ -47,5 +50,6 @@ def test_a_strategy_that_cannot_be_kept(
         "initial_arrays": ArrayRecord(),
     }
     assert keeper.begins(roots, 3) == want
+    assert "strategy.lock: a lock cannot be compared" in sizes.journal_state.obstacle
     keeper.ended(1, {})
     assert keeper.after(3) == (3 if extend_rounds is None else 5)

@@ -1,0 +1,238 @@
+"""Saves the files that a ServerApp has written in a snapshot, and restores them.
+
+The working directory is lost with the pod, and rounds before a snapshot do not run again. So a snapshot has
+all changes since the strategy's start. A large file has its own segment, which later snapshots share while
+the file does not change.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+import fcntl
+import os
+import pathlib
+import shutil
+import stat
+from collections.abc import Mapping
+
+from coordinator.aggregator.journal import entries, segments
+from federation.flower import object_state
+from federation.wire import digests
+
+LARGE_FILE_BYTES = 1024 * 1024
+"""Smaller files are copied into each snapshot, which costs less than a sync for each."""
+
+MAXIMUM_FILES = 20_000
+"""The most changed files. The snapshot's entry lists them, and is read at once."""
+
+_PIECE_BYTES = 4 * 1024 * 1024
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
+class Version:
+    """Identifies the content of a file, without reading it. A directory has only a mode."""
+
+    mode: int
+    inode: tuple[int, int] = (0, 0)
+    size: int = 0
+    modified_ns: int = 0
+    changed_ns: int = 0
+
+
+@dataclasses.dataclass(frozen=True)
+class Changes:
+    """How the directory differs from the start. Names are relative, and parents come first."""
+
+    written: Mapping[str, Version]
+    removed: tuple[str, ...]
+
+    @property
+    def total_bytes(self) -> int:
+        return sum(version.size for version in self.written.values())
+
+
+class AppFiles:
+    """The working directory during one start of a strategy. All methods may raise OSError."""
+
+    def __init__(self, directory: pathlib.Path, store: segments.Segments) -> None:
+        self._directory, self._segments = directory, store
+        self._at_start = self._list_versions()
+        self._stored: dict[Version, entries.StoredArray] = {}
+        """The large files of the journal's current snapshot."""
+
+    @property
+    def stored_segments(self) -> frozenset[int]:
+        """The segments that the next snapshot may share with the current one."""
+        return frozenset(place.segment for place in self._stored.values())
+
+    def find_changes(self) -> Changes:
+        """Compare the directory with the start, or raise Unsafe if a resume could not restore it."""
+        versions = self._list_versions()
+        written = {name: version for name, version in versions.items() if self._at_start.get(name) != version}
+        if len(written) > MAXIMUM_FILES:
+            raise object_state.Unsafe(f"the ServerApp has written more than {MAXIMUM_FILES} files")
+        open_inodes = _list_open_inodes() if written else set()
+        for name, version in written.items():
+            if not name.isprintable():
+                raise object_state.Unsafe(f"the file name {name!a} is not printable")
+            if stat.S_IFMT(version.mode) not in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
+                raise object_state.Unsafe(f"{name} is not a regular file")
+            if version.inode in open_inodes:  # its writer has a buffer and a position
+                raise object_state.Unsafe(f"the ServerApp keeps the file {name} open between rounds")
+        return Changes(written, tuple(sorted(self._at_start.keys() - versions.keys())))
+
+    def count_new_bytes(self, changes: Changes) -> int:
+        """Return how many bytes `save` would write."""
+        return sum(version.size for version in changes.written.values() if version not in self._stored)
+
+    def save(self, changes: Changes) -> entries.SavedDirectory | None:
+        """Copy the changes into segments. The app must not run meanwhile."""
+        if not changes.written and not changes.removed:
+            return None
+        contents = self._store_contents(changes)
+        files = tuple(
+            entries.SavedFile(
+                name=name,
+                mode=version.mode,
+                modified_ns=version.modified_ns,
+                content=contents.get(version),
+                link=str((self._directory / name).readlink()) if stat.S_ISLNK(version.mode) else "",
+            )
+            for name, version in changes.written.items()
+        )
+        return entries.SavedDirectory(
+            files=files, removed=changes.removed, first_directories=self._list_first_directories()
+        )
+
+    def confirm(self, changes: Changes, saved: entries.SavedDirectory | None) -> None:
+        """Note that the journal has the snapshot with this result of `save`."""
+        self._stored = {}
+        for file in saved.files if saved else ():
+            self._remember(changes.written[file.name], file)
+
+    def restore(self, saved: entries.SavedDirectory) -> None:
+        """Repeat the changes of an earlier process."""
+        self._link_renamed_directories(saved.first_directories)
+        for name in reversed(saved.removed):
+            _remove(self._directory / name)
+        for file in saved.files:
+            path = self._directory / file.name
+            if stat.S_ISDIR(file.mode) and path.is_dir():
+                continue
+            path.parent.mkdir(parents=True, exist_ok=True)
+            if stat.S_ISREG(file.mode):
+                self._restore_file(path, file)
+                continue
+            _remove(path)
+            if file.link:
+                path.symlink_to(file.link)
+            else:
+                path.mkdir()
+
+    def _restore_file(self, path: pathlib.Path, file: entries.SavedFile) -> None:
+        _remove(path)
+        with path.open("wb") as sink:
+            if (place := file.content) is not None:
+                region = self._segments.find(place.segment, place.offset, place.length)
+                for position in range(0, place.length, _PIECE_BYTES):
+                    sink.write(region.read(position, min(_PIECE_BYTES, place.length - position)))
+                self._segments.release(place.segment)
+        path.chmod(stat.S_IMODE(file.mode))
+        os.utime(path, ns=(file.modified_ns, file.modified_ns))
+        self._remember(_read_version(path), file)
+
+    def _remember(self, version: Version, file: entries.SavedFile) -> None:
+        if file.content is not None and version.size >= LARGE_FILE_BYTES:
+            self._stored[version] = file.content
+
+    def _link_renamed_directories(self, earlier: tuple[str, ...]) -> None:
+        """Make an earlier process's directories lead to this one's.
+
+        Many apps name a directory after the time of their start. Restored variables have its old name, and
+        the others have the new one.
+        """
+        current = self._list_first_directories()
+        old_names, new_names = sorted({*earlier} - {*current}), sorted({*current} - {*earlier})
+        if [name.count("/") for name in old_names] != [name.count("/") for name in new_names]:
+            return
+        for old_name, new_name in zip(old_names, new_names, strict=True):
+            old, new = self._directory / old_name, self._directory / new_name
+            if not old.exists():
+                old.symlink_to(os.path.relpath(new.resolve(), old.parent.resolve()))
+
+    def _store_contents(self, changes: Changes) -> dict[Version, entries.StoredArray]:
+        names = {
+            version: name
+            for name, version in changes.written.items()
+            if stat.S_ISREG(version.mode) and version.size and version not in self._stored
+        }
+        groups = [[version] for version in names if version.size >= LARGE_FILE_BYTES]
+        if small := [version for version in names if version.size < LARGE_FILE_BYTES]:
+            groups.append(small)
+        contents = dict(self._stored)
+        with contextlib.ExitStack() as on_error:
+            for group in groups:
+                regions = self._segments.allocate_apart([version.size for version in group])
+                number = regions[0].number
+                on_error.callback(self._segments.drop, [number])
+                for version, region in zip(group, regions, strict=True):
+                    contents[version] = _copy(self._directory / names[version], version, region)
+                self._segments.sync([number])
+                self._segments.release(number)
+            on_error.pop_all()
+        return contents
+
+    def _list_first_directories(self) -> tuple[str, ...]:
+        return tuple(name for name, version in self._at_start.items() if stat.S_ISDIR(version.mode))
+
+    def _list_versions(self) -> dict[str, Version]:
+        versions = {}
+        for parent, directories, names in os.walk(self._directory):
+            directories[:] = sorted(name for name in directories if name != "__pycache__")
+            for name in (*directories, *sorted(names)):
+                path = pathlib.Path(parent, name)
+                versions[str(path.relative_to(self._directory))] = _read_version(path)
+        return versions
+
+
+def _read_version(path: pathlib.Path) -> Version:
+    status = path.lstat()
+    if stat.S_ISDIR(status.st_mode):
+        return Version(stat.S_IFDIR)
+    inode = status.st_dev, status.st_ino
+    return Version(status.st_mode, inode, status.st_size, status.st_mtime_ns, status.st_ctime_ns)
+
+
+def _list_open_inodes() -> set[tuple[int, int]]:
+    """Return device and inode of each file that this process has open for writing."""
+    inodes = set()
+    for entry in pathlib.Path("/dev/fd").iterdir():
+        descriptor = int(entry.name)
+        with contextlib.suppress(OSError):  # it was closed meanwhile
+            if fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_ACCMODE != os.O_RDONLY:
+                status = os.fstat(descriptor)
+                inodes.add((status.st_dev, status.st_ino))
+    return inodes
+
+
+def _copy(path: pathlib.Path, version: Version, region: segments.Region) -> entries.StoredArray:
+    hasher = digests.start()
+    with path.open("rb") as source:
+        for position in range(0, version.size, _PIECE_BYTES):
+            piece = source.read(min(_PIECE_BYTES, version.size - position))
+            region.write(position, piece)
+            hasher.update(piece)
+    if _read_version(path) != version:
+        raise OSError(f"{path.name} has changed while it was copied")
+    digest = hasher.digest(digests.DIGEST_BYTES).hex()
+    return entries.StoredArray(
+        digest=digest, segment=region.number, offset=region.offset, length=version.size
+    )
+
+
+def _remove(path: pathlib.Path) -> None:
+    if path.is_dir() and not path.is_symlink():
+        shutil.rmtree(path)
+    else:
+        path.unlink(missing_ok=True)

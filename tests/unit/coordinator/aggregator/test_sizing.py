@@ -1,0 +1,108 @@
+"""Sizes are compared with their limits before a round is sent."""
+
+from __future__ import annotations
+
+import contextlib
+import dataclasses
+from pathlib import Path
+from typing import Any
+
+import numpy as np
+import pytest
+from flwr.app import ArrayRecord
+from flwr.serverapp.strategy import FedAvg
+
+from coordinator.aggregator import progress_collector
+from coordinator.aggregator.journal import database
+from coordinator.aggregator.sizing import checks, monitor
+from federation.api import training
+from federation.wire import hanse_pb2 as pb
+from federation.wire import limits as wire_limits
+from federation.wire import npy
+
+MB, GB, GIB = 10**6, 10**9, 2**30
+DEFAULTS = checks.Limits(message=4 * GIB, update=2 * GIB, work_directory=32 * GIB)
+RESNET = checks.Sizes(model_bytes=45 * MB, round_bytes=225 * MB, free_bytes=10 * GIB, total_rounds=200)
+
+
+def describe(limits: checks.Limits = DEFAULTS, **changes: Any) -> str:
+    findings = checks.check_sizes(dataclasses.replace(RESNET, **changes), limits)
+    return " ".join(f"{finding.reason}: {finding.message}" for finding in findings)
+
+
+def test_a_journal_without_snapshots_names_its_cause_and_the_round() -> None:
+    journal = checks.JournalState(obstacle="app.best has changed")
+    assert describe() == ""
+    assert describe(journal=journal) == (
+        "JournalGrows: The journal keeps every reply, because app.best has changed. It grows by 225.0 MB in "
+        "each round, and its volume will be full in round 48. Free 32Gi there, or enlarge the volume by that "
+        "much."
+    )
+    assert "has room for all 200 rounds" in describe(journal=journal, free_bytes=42 * GIB)
+    assert describe(journal=journal, round_bytes=1000) == ""
+
+
+def test_kept_checkpoints_count_for_volume_and_scratch_space() -> None:
+    findings = describe(journal=checks.JournalState(file_bytes_per_round=45 * MB), total_rounds=1000)
+    assert "The journal needs about 45.5 GB" in findings
+    assert "aggregator_scratch_size to at least 43Gi" in findings
+
+
+def test_fedadam_needs_more_memory() -> None:
+    limits = dataclasses.replace(DEFAULTS, server_memory=GIB // 4, client_memory=GIB // 4)
+    assert describe(limits) == ""
+    assert "spec.server.resources.limits.memory to at least 735Mi" in describe(limits, is_fedopt=True)
+
+
+def test_7b_parameters_fit_by_the_settings_of_the_manual() -> None:
+    model: dict[str, Any] = {"model_bytes": 28 * GB, "round_bytes": 140 * GB, "smallest_update_bytes": 7 * GB}
+    for word in ("ModelTooLarge", "MessageBytes", "UpdateBytes", "volume", "_scratch_size", ".scratch_size"):
+        assert word in describe(**model)
+    raised = checks.Limits(
+        message=30 * GB,
+        update=30 * GB,
+        server_memory=36 * GIB,
+        client_memory=66 * GIB,
+        work_directory=110 * GIB,
+    )
+    assert describe(raised, **model, free_bytes=320 * GIB, has_finished_round=True) == ""
+    field = training.Communication.model_json_schema()["properties"]["maximumMessageBytes"]
+    assert wire_limits.DEFAULT_MESSAGE_LIMITS.message_bytes >= field["maximum"]
+
+
+@pytest.mark.parametrize(
+    ("case", "is_refused"),
+    [
+        ({}, True),
+        ({"limit": 3 * MB}, False),  # float16 fits
+        ({"limit": 3 * MB // 2}, True),
+        ({"limit": 3 * MB // 2, "strategy": object()}, False),  # int8 fits
+        ({"structure": "Any"}, False),
+        ({"type": "train.adapter"}, False),
+        ({"is_whole_round": False}, False),
+    ],
+)
+def test_a_round_that_may_succeed_gets_only_a_warning(
+    case: dict[str, Any], is_refused: bool, tmp_path: Path
+) -> None:
+    spec = training.FederatedTrainingSpec.model_validate(
+        {
+            "app": {"source": {"path": "app"}},
+            "dataset": "samples",
+            "communication": {"maximumMessageBytes": case.get("limit", MB // 2)},
+            "updateChecks": {"structure": case.get("structure", "AsSent")},
+        }
+    )
+    header = pb.MessageHeader(message_type=case.get("type", "train"))
+    header.records.add(name="arrays").arrays.entries.add(
+        name="0", dtype="float32", shape=[MB], length_bytes=4 * MB, serialization=npy.SERIALIZATION
+    )
+    model, progress = ArrayRecord([np.zeros(MB, np.float32)]), progress_collector.Collector()
+    with contextlib.closing(database.Journal(tmp_path, {})) as journal:
+        sizes = monitor.SizeMonitor(spec, journal, progress)
+        sizes.on_start(case.get("strategy", FedAvg()), model)
+        refusal = sizes.check_round(
+            1, [header], model, clusters=2, is_whole_round=case.get("is_whole_round", True)
+        )
+    assert (refusal is not None) == is_refused
+    assert ("maximumMessageBytes" in progress.report().size_warning) != is_refused
