@@ -160,7 +160,9 @@ class Guest:
             *("-cpu", "Nehalem"),  # numpy needs x86-64-v2
             *("-icount", "shift=1,sleep=off"),  # on a busy machine, systemd's time limits would expire
             *("-kernel", kernel, "-append", f"{settings} systemd.mask=serial-getty@ttyS0.service"),
-            *("-drive", f"file={disk},format=raw,if=none,id=disk", "-device", "nvme,serial=1,drive=disk"),
+            # The guest's clock jumps while it is idle, so a flush to a busy disk would time out.
+            *("-drive", f"file={disk},format=raw,if=none,id=disk,cache=unsafe"),
+            *("-device", "nvme,serial=1,drive=disk"),
         ]
         console = _read_console(command)
         disk.unlink()
