@@ -174,3 +174,12 @@ def test_the_check_leaves_nothing(place: Place) -> None:
     place.save(1)
     model_store.check(place.url, place.key)
     assert model_store.list_rounds(place.url, place.key) == [1]
+
+
+def test_a_try_displaces_older_tries_beyond_a_longer_training(place: Place) -> None:
+    """A failure in round 3 has trained two rounds, and a card of an early version lacks `rounds`."""
+    place.add(2, "failed", kept={"rounds": 3})
+    place.add(1, "early", kept={"metric": "loss"})
+    place.add(20, "long")
+    place.add(2, "try")
+    assert model_store.prune(place.url, 1, place.key) == [2, 1]

@@ -83,6 +83,8 @@ class Edges:
         """By uid. Other trainings have `reported`."""
         self.wanted: dict[str, tuple[assignments.Assignment, ...]] = {}
         self.pushes = 0
+        self.released = False
+        self.protected_models: dict[str, frozenset[str] | None] = {}
         self.queried: list[str] = []
         """The clusters of which it was asked whether they are connected."""
         self.expected: set[str] = set()
@@ -158,7 +160,7 @@ class Edges:
         self.roster, self.rules, self.stop = roster, rules, stop
 
     def protect_models(self, uid: str, versions: frozenset[str] | None) -> None:
-        return
+        self.protected_models[uid] = versions
 
     async def drained(self, uid: str, timeout_seconds: float) -> None:
         return
@@ -169,12 +171,13 @@ class Apps:
 
     def __init__(self) -> None:
         self.app: snapshot.App | snapshot.Problem = snapshot.App(digest="sha256:" + "9f" * 32)
+        self.forgotten: list[str] = []
 
     async def resolve(self, resource: Mapping[str, Any], *, started: bool) -> snapshot.App | snapshot.Problem:
         return self.app
 
     def forget(self, uid: str) -> None:
-        return
+        self.forgotten.append(uid)
 
 
 class Scene:

@@ -22,13 +22,13 @@ DIRECTORY = "before-divergence"
 def create(journal_directory: Path, index: sqlite3.Connection, current_round: int) -> None:
     """Copy the journal, unless a copy has as many rounds. Raises: OSError, sqlite3.Error."""
     parent = journal_directory / DIRECTORY
-    durable.make_directory(parent, mode=0o700)
+    durable.make_directory(parent)
     earlier_copies = [path for path in parent.iterdir() if path.name.isdecimal()]
     if any(int(path.name) >= current_round for path in earlier_copies):
         return
     draft = parent / "draft"
     shutil.rmtree(draft, ignore_errors=True)  # of a killed process
-    durable.make_directory(draft / schema.ARRAYS, mode=0o700)
+    durable.make_directory(draft / schema.ARRAYS)
     for segment in (journal_directory / schema.ARRAYS).iterdir():
         _link_or_copy(segment, draft / schema.ARRAYS / segment.name)
     with contextlib.closing(sqlite3.connect(draft / schema.INDEX)) as copied_index:

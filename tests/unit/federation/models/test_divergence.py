@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from federation.models import divergence
-from hanse.results import records, selection
+from hanse.results import rankings, records, selection
 from tests.fakes import histories
 
 
@@ -51,6 +51,6 @@ def test_lists_name_a_diverged_run_and_json_keeps_its_state(tmp_path: Path) -> N
     assert selection.cell(wild, "state") == "Diverged"
     assert wild.document()["state"] == "Completed"
     assert "loss went from 0.010 in round 1 to 0.500 in round 2" in wild.document()["divergence"]
-    assert selection.best(runs) is slow
+    assert rankings.rank(runs).best.runs == (slow,)
     assert selection.select(runs, where=["state=diverged"]) == [wild]
     assert selection.select(runs, where=["state=Completed"]) == runs

@@ -1,6 +1,8 @@
 """`onDivergence: RestartRound` does not delete the last copy of a finished round."""
 
 import contextlib
+import errno
+import os
 from pathlib import Path
 
 import pytest
@@ -8,6 +10,7 @@ import pytest
 from coordinator.aggregator.journal import backups, database, replay
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import call_history
+from tests.fakes import system_calls
 from tests.fakes.journals import FACTS, again, with_array
 from tests.unit.coordinator.aggregator.journal.conftest import ZURICH, closed, pushed
 
@@ -53,7 +56,21 @@ def test_the_current_round_is_repeated_without_a_copy(tmp_path: Path) -> None:
 
 
 def test_only_the_copy_with_the_most_rounds_stays(tmp_path: Path) -> None:
-    for rounds in (3, 4, 2):
+    for rounds in (3, 4, 4, 2):
         write_rounds(tmp_path, rounds)
         diverge(tmp_path, 1)
     assert [path.name for path in (tmp_path / backups.DIRECTORY).iterdir()] == ["4"]
+
+
+@pytest.mark.linux
+def test_a_share_without_hard_links_gets_a_whole_copy_after_a_crash(tmp_path: Path, monkeypatch) -> None:
+    recorded = write_rounds(tmp_path, 3)
+    (tmp_path / backups.DIRECTORY / "draft").mkdir(parents=True)
+    (tmp_path / backups.DIRECTORY / "draft/journal.sqlite").write_text("half of an index" * 100)
+    system_calls.fail(monkeypatch, "link", errno.EPERM)
+    synced = set()
+    system_calls.before(monkeypatch, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    diverge(tmp_path, 1)
+    copy = tmp_path / backups.DIRECTORY / "3"
+    assert {path.stat().st_ino for path in (copy.parent, copy, *copy.rglob("*"))} <= synced
+    assert again(copy) == recorded
