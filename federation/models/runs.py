@@ -103,6 +103,11 @@ class Record:
         """The phase of a round whose metrics stand for the run, such as Evaluate; empty without metrics."""
         return self._main_entry["phase"] if self._main_entry else ""
 
+    @property
+    def measured_round(self) -> int | None:
+        """The round whose metrics stand for the run; None without metrics."""
+        return int(self._main_entry["round"]) if self._main_entry else None
+
     @functools.cached_property
     def metrics(self) -> Mapping[str, float]:
         """Those of the model's round. Names from `phase` are bare, others read `Train.loss`."""
@@ -136,7 +141,8 @@ class Record:
         configuration = self.report.get("configuration") or {}
         inputs = {"edges": len(self.report.get("clusters") or ()), "app": configuration.get("appDigest")}
         run_config = configuration.get("runConfig", {})
-        return {**run_config, **inputs, **stated, **run_config}
+        partition = dict(flat({"partition": self.report.get("partition") or {}}))
+        return {**run_config, **inputs, **partition, **stated, **run_config}
 
     def document(self) -> dict[str, Any]:
         """Return the fields of `-o json`."""

@@ -13,14 +13,14 @@ from hanse.api import calls, progress
 from hanse.api.results import Run, Runs, TrainingFailed
 from hanse.apps import cpu_index
 from hanse.display import view
-from hanse.results import earlier_runs, outcomes, records, run_finder, run_notes, selection
+from hanse.partitions import schemes
+from hanse.results import earlier_runs, outcomes, rankings, records, run_finder, run_notes, selection
 from hanse.scaffolding import projects, study_template, templates, text_template
-from hanse.scaffolding.partitions import schemes
 from hanse.session import suggestions
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-from hanse.simulation import examples, local_run, resuming, summary, sweeps, tracking
-from hanse.simulation.local import checkpoints, scenario
+from hanse.simulation import examples, local_run, resuming, summary, sweep_files, sweeps, tracking
+from hanse.simulation.local import checkpoints, repartition, scenario
 
 
 def new(
@@ -166,6 +166,7 @@ def sweep(
     settings: Mapping[str, object] | None = None,
     edges: int | None = None,
     parallel: int | None = None,
+    resume: bool = False,
     name: str = "",
     note: str = "",
     tags: calls.Texts = (),
@@ -180,6 +181,7 @@ def sweep(
 
     values: such as {"learning-rate": [0.1, 0.3], "local-steps": [1, 5]}.
     parallel: the runs at a time (default: by the cores).
+    resume: keep the completed runs of the last sweep with the same code, data and settings.
     The other arguments are those of `simulate`, for each run.
 
     Raises: Error; TrainingFailed if no run completes.
@@ -193,21 +195,23 @@ def sweep(
             run_notes.checked(name, note, calls.texts(tags)),
             calls.seconds(timeout),
         )
-        experiment.run(parallel, view.Lines(progress.console(quiet=quiet)))
+        experiment.run(parallel, view.Lines(progress.console(quiet=quiet)), resume=resume)
         if experiment.is_interrupted:
             raise sweeps.interruption(experiment)
-        ranking = experiment.ranking
-        problems = [f"{label}: {suggestions.sentence(text)}" for label, text in sweeps.problems(ranking)]
-        if ranking[0].state == TrainingPhase.COMPLETED:
+        ranking, ended = experiment.ranking, experiment.sorted_runs
+        problems = [f"{label}: {suggestions.sentence(text)}" for label, text in sweeps.problems(experiment)]
+        if ended[0].state == TrainingPhase.COMPLETED:
             for problem in problems:
                 session.note(problem)
-            for group in experiment.groups:
+            for group in ranking.groups if ranking.has_seeds else ():
                 if group.mean is not None:
                     spread = "" if group.deviation is None else f", deviation {group.deviation:.4g}"
-                    title = group.label or "all runs"
+                    title = rankings.format_settings(group.partition + group.settings) or "all runs"
                     session.note(f"{title}: mean {group.mean:.4g}{spread} over {len(group.values)} seeds")
-            return Runs(map(Run, ranking), experiment.draw())
-    raise TrainingFailed("\n".join(problems), Run(ranking[0]))
+            for table in sweep_files.write_tables(session, experiment.tag, ranking):
+                session.note(f"table: {table}")
+            return Runs(map(Run, ended), sweep_files.draw(session, experiment.tag, ranking))
+    raise TrainingFailed("\n".join(problems), Run(ended[0]))
 
 
 def runs(*, where: calls.Texts = (), tags: calls.Texts = (), sort: str = "", reverse: bool = False) -> Runs:
@@ -224,7 +228,7 @@ def runs(*, where: calls.Texts = (), tags: calls.Texts = (), sort: str = "", rev
             sort=sort,
             reverse=reverse,
         )
-        return Runs(map(Run, matching))
+        return Runs(map(Run, rankings.sort_listed(session, matching, sort)))
 
 
 def run(name: calls.PathLike | None = None) -> Run:
@@ -250,9 +254,8 @@ def _request(
 ) -> checkpoints.Request:
     directory, options = examples.federation(session, place), calls.settings(settings)
     if rounds is not None:
-        options.append(
-            calls.rounds_setting(scenario.with_settings(scenario.read(directory), options).training, rounds)
-        )
+        plan = repartition.with_settings(scenario.read(directory), options, session.reporter)
+        options.append(calls.rounds_setting(plan.training, rounds))
     return checkpoints.Request(
         directory=str(directory),
         settings=tuple(options),

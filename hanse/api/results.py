@@ -17,7 +17,7 @@ from hanse.api import calls
 from hanse.api.tables import Table
 from hanse.api_server import kube_api
 from hanse.hub import cluster_logs, histories, stored_versions
-from hanse.results import run_finder, run_logs, selection
+from hanse.results import rankings, run_finder, run_logs, selection
 from hanse.session import errors
 from hanse.session.errors import Refused
 
@@ -238,16 +238,22 @@ class Runs(list[Run]):
 
         The best value is the one that spec.model.keep names. Otherwise the metric's name decides, as in
         scikit-learn and torchmetrics, and a note says which direction was assumed. reverse: the opposite.
+        If seeds vary, the run is one of the settings with the best mean. A note names incomparable runs.
         """
         with calls.session() as session:
             listed = [run._record for run in self]
-            best = selection.best(listed, metric, reverse=reverse)
-            if best is None:
-                raise Refused(f"none of these runs has completed with {metric or 'a metric'}")
+            ranking = rankings.rank(rankings.sort_by_age(listed), metric, reverse=reverse)
+            rankings.note_left_out(session, ranking)
+            if len(ranking.partitions) > 1:
+                first = rankings.format_settings(next(iter(ranking.partitions))[:1])
+                raise Refused(f"these runs have several partitions; choose one, as in runs(where={first!r})")
+            if (group := ranking.best) is None:
+                seeds = " for each seed" if ranking.has_seeds else ""
+                raise Refused(f"none of these runs has completed with {metric or 'a metric'}{seeds}")
             if not reverse:
-                selection.note_direction(
-                    session, listed, metric or selection.main_metric(listed), "pass reverse=True"
-                )
+                selection.note_direction(session, listed, ranking.metric, "pass reverse=True")
+            choose = max if ranking.is_maximised else min
+            best = choose(group.counted_runs, key=lambda record: group.values[record.run])
             return next(run for run in self if run._record is best)
 
     def table(self) -> Table:

@@ -1,16 +1,18 @@
-"""Draws the runs of a sweep: their learning curves, and beside them the ranking of their models."""
+"""Draws a sweep: each run's learning curve beside the ranking, or each method's mean over its seeds."""
 
 from __future__ import annotations
 
 import dataclasses
 import logging
+import math
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 from federation.api import sentences
 
+_PANELS_IN_A_ROW = 3
 _NAMED_RUNS = 10
 """As many as matplotlib has colours. The curves of the other runs are grey."""
 
@@ -26,6 +28,60 @@ class Line:
     points: Sequence[tuple[int, float]]
     result: float
     has_diverged: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
+class Band:
+    """Describes the curve of one method over its seeds. result: its cell in the sweep's table."""
+
+    label: str
+    result: str
+    rounds: Sequence[int]
+    means: Sequence[float]
+    deviations: Sequence[float]
+
+
+def draw_bands(path: Path, title: str, metric: str, panels: Mapping[str, Sequence[Band]]) -> None:
+    """Write a PNG file with a panel for each partition. A method has one colour in all. Raises: OSError."""
+    logging.getLogger("matplotlib").setLevel(logging.ERROR)
+    from matplotlib.figure import Figure  # it takes half a second
+
+    labels = list(dict.fromkeys(band.label for bands in panels.values() for band in bands))
+    colours = {label: f"C{number}" for number, label in enumerate(labels[:_NAMED_RUNS])}
+    columns = min(len(panels), _PANELS_IN_A_ROW)
+    rows = math.ceil(len(panels) / columns)
+    figure = Figure(figsize=(max(5.5 * columns, 8), 4.2 * rows), layout="constrained")
+    all_axes = figure.subplots(rows, columns, sharey=True, squeeze=False).ravel()
+    for axes in all_axes[len(panels) :]:
+        axes.remove()
+    for axes, (partition, bands) in zip(all_axes, panels.items(), strict=False):
+        for band in bands:
+            _draw_band(axes, band, colours.get(band.label))
+        axes.set_title(partition, parse_math=False)
+        axes.set_xlabel("round")
+        axes.xaxis.get_major_locator().set_params(integer=True)
+        axes.grid(alpha=0.3)
+        if any(band.label in colours for band in bands):
+            for text in axes.legend(fontsize=9).get_texts():
+                text.set_parse_math(False)
+    has_bands = any(any(band.deviations) for bands in panels.values() for band in bands)
+    figure.supylabel(
+        f"{metric}, mean ± standard deviation" if has_bands else metric, parse_math=False, size=10
+    )
+    figure.suptitle(title, parse_math=False)
+    figure.savefig(path, dpi=150)
+
+
+def _draw_band(axes: Any, band: Band, colour: str | None) -> None:
+    if colour is None:
+        axes.plot(band.rounds, band.means, color="lightgray", linewidth=0.8, zorder=0)
+        return
+    label = textwrap.fill(band.label, 48, max_lines=2, break_on_hyphens=False)
+    axes.plot(band.rounds, band.means, marker=".", color=colour, label=f"{label}: {band.result}")
+    pairs = list(zip(band.means, band.deviations, strict=True))
+    lower = [mean - deviation for mean, deviation in pairs]
+    upper = [mean + deviation for mean, deviation in pairs]
+    axes.fill_between(band.rounds, lower, upper, color=colour, alpha=0.18, linewidth=0)
 
 
 def draw(path: Path, title: str, metric: str, lines: Sequence[Line]) -> None:

@@ -14,7 +14,7 @@ from federation.models.cards import Card
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.hub import downloads, stored_versions
-from hanse.results import earlier_runs, model_cards, records, run_finder
+from hanse.results import earlier_runs, model_cards, outcomes, records, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -105,6 +105,13 @@ def cards(
 
     cards |= session.run(work) if remote else {}
     return [(earlier_runs.shown(name), cards[name]) for name in names]
+
+
+def card_for_comparison(directory: Path) -> Card:
+    """Return a card whose configuration also has what only a simulation knows: its partition and its data."""
+    card, report = card_with_evaluation(directory), earlier_runs.read_json(directory / outcomes.REPORT_FILE)
+    inputs = {"partition": report.get("partition"), "data": (report.get("basis") or {}).get("data", "")[:12]}
+    return {**card, "configuration": {**(card.get("configuration") or {}), **inputs}}
 
 
 def card_with_evaluation(directory: Path) -> Card:

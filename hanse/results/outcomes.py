@@ -84,6 +84,15 @@ class Outcome:
     advice: str = ""
     """What Hanse itself has done that may have caused the app's errors, with the next step."""
 
+    partition: dict[str, Any] = field(default_factory=dict)
+    """How Hanse has divided the data among the edges, if it has."""
+
+    basis: dict[str, Any] = field(default_factory=dict)
+    """On which `data` the model's metrics rest, and which edges were `asked` and have `failed`."""
+
+    sweep: dict[str, Any] = field(default_factory=dict)
+    """In a sweep: its `tag`, this run's `settings`, the `app`'s directory, and a digest of all `inputs`."""
+
     @property
     def succeeded(self) -> bool:
         return self.state == TrainingPhase.COMPLETED

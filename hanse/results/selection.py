@@ -49,7 +49,7 @@ def select(
     ]
     if not sort:
         return matching[::-1] if reverse else matching
-    name = _column(sort, records, "--sort")
+    name = find_column(sort, records, "--sort")
     order = direction(records, name)
     ranked = sorted(
         (record for record in matching if value_of(record, name) is not None),
@@ -60,18 +60,9 @@ def select(
 
 
 def main_metric(records: Sequence[Record]) -> str:
-    """Return the most telling metric of the last run that has one."""
-    return next((name for record in reversed(records) for name in record.main_metrics), "")
-
-
-def best(records: Sequence[Record], metric: str = "", *, reverse: bool = False) -> Record | None:
-    """Return the best completed run that has not diverged. Raises: Refused if no run knows the metric."""
-    metric = metric or main_metric(records)
-    if not metric:
-        return None
-    name = _column(metric, records, "metric")
-    ranked = [record for record in select(records, sort=name, reverse=reverse) if record.can_be_best]
-    return ranked[0] if ranked and value_of(ranked[0], name) is not None else None
+    """Return the most telling metric of the last run that has one, and of an evaluation if there is any."""
+    candidates = sorted(reversed(records), key=lambda record: record.phase == "Train")
+    return next((name for record in candidates for name in record.main_metrics), "")
 
 
 def direction(records: Sequence[Record], column: str) -> metric_directions.Direction | None:
@@ -79,7 +70,7 @@ def direction(records: Sequence[Record], column: str) -> metric_directions.Direc
 
     The first run whose spec.model.keep names the metric decides. Without one, the name does.
     """
-    name = _column(column, records, "metric")
+    name = find_column(column, records, "metric")
     for record in records:
         if record.training.deciding_metric == name:
             return metric_directions.of(name, str(record.settings.get("spec.model.keep.mode")))
@@ -113,7 +104,7 @@ def differing_settings(records: Sequence[Record]) -> list[str]:
 def named_columns(records: Sequence[Record], where: Sequence[str], sort: str) -> list[str]:
     """Return the metrics and settings that conditions and the order refer to."""
     typed = [sort, *(match[1] for text in where if (match := _CONDITION.fullmatch(text)))]
-    names = [_column(name, records, "--where") for name in typed if name]
+    names = [find_column(name, records, "--where") for name in typed if name]
     return [name for name in names if name not in facts(Record(Training({})))]
 
 
@@ -150,7 +141,7 @@ def cell(record: Record, column: str) -> str:
     return model_cards.shown(value, is_exact=column not in record.metrics)
 
 
-def _column(typed: str, records: Sequence[Record], option: str) -> str:
+def find_column(typed: str, records: Sequence[Record], option: str) -> str:
     name = typed.strip()
     for record in records:  # as `hanse runs compare` names them
         if (metric := name.removeprefix(f"{record.phase}.")) in record.metrics:
@@ -177,7 +168,7 @@ def _condition(text: str, records: Sequence[Record]) -> Callable[[Record], bool]
         raise Refused(
             f"--where {text}: write a comparison in quotes, such as 'auc>0.8', with =, !=, <, <=, >, >= or ~"
         )
-    column, sign, operand = _column(match[1], records, "--where"), match[2], match[3].strip().strip("'\"")
+    column, sign, operand = find_column(match[1], records, "--where"), match[2], match[3].strip().strip("'\"")
 
     def holds(record: Record) -> bool:
         value = value_of(record, column)

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 RUN_CONFIG = "spec.app.runConfig."
+PARTITION = "partition."
+"""The prefix of the settings of a project's partition."""
+PARTITION_SETTINGS = ("partition.alpha", "partition.edges", "partition.seed")
 
 
 def path_of(name: str) -> str:
     """Return the field of a setting. A name without `spec.` is one of the app's run config."""
-    return name if name.startswith("spec.") else RUN_CONFIG + name
+    return name if name.startswith("spec.") or name in PARTITION_SETTINGS else RUN_CONFIG + name

@@ -7,7 +7,8 @@ from pathlib import Path
 
 from federation.analytics.training import tasks
 from hanse.installed import bundled
-from hanse.scaffolding.partitions import table_parts, trainer_columns
+from hanse.partitions import table_parts
+from hanse.scaffolding import trainer_columns
 from hanse.simulation.local import reviewed_apps
 
 SOURCE = bundled.SIMULATIONS / "templates" / "private-torch"

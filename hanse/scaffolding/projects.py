@@ -17,6 +17,7 @@ from federation.apps import lock as locks
 from hanse.apps import local_wheels, public_data
 from hanse.apps.importer import proposal as proposals
 from hanse.installed import bundled
+from hanse.partitions import image_parts, recipes, schemes, table_parts
 from hanse.scaffolding import (
     base_models,
     example_images,
@@ -25,7 +26,6 @@ from hanse.scaffolding import (
     templates,
     text_template,
 )
-from hanse.scaffolding.partitions import image_parts, schemes, table_parts
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
 from hanse.simulation.local import masks, scenario
@@ -204,7 +204,8 @@ def create(
                 ):
                     reporter.note(note)
                 about_data = _describe_data(directory)
-            if partition:
+            if partition and table:
+                recipes.save(directory, table, scheme, for_template=predicts)
                 places = [directory / "edges" / edge / "data" for edge in partition.rows]
                 partition.write(places)
                 if is_study:
@@ -237,7 +238,7 @@ def _removed_on_failure(directory: Path) -> Iterator[None]:
         with contextlib.suppress(OSError):
             for name in ("app", "edges", _SHARED_DATA):
                 shutil.rmtree(directory / name, ignore_errors=True)
-            for name in ("README.md", "training.yaml"):
+            for name in ("README.md", "training.yaml", recipes.FILE):
                 (directory / name).unlink(missing_ok=True)
         for path in new_directories:
             with contextlib.suppress(OSError):
@@ -413,7 +414,8 @@ def _create_for_images(
             for note in _make_for(proposals.make(app, name), directory, name, edges, has_parts=True):
                 reporter.note(note)
         places = [directory / "edges" / edge / "data" for edge in edges]
-        if partition:
+        if partition and folder:
+            recipes.save(directory, folder, scheme, for_template=app is None)
             partition.write(places)
         for number, place in enumerate(() if partition else places):
             example_images.write(place, number)

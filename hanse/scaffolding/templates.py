@@ -11,7 +11,7 @@ from pathlib import Path
 from federation.analytics import settings
 from federation.analytics.training import newton
 from hanse.installed import bundled
-from hanse.scaffolding.partitions import table_parts
+from hanse.partitions import table_parts
 
 EDGES = ("north", "south", "west")
 EXAMPLE_ROWS = 150

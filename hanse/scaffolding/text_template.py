@@ -13,7 +13,7 @@ from federation.analytics.disclosure import limits
 from federation.analytics.reader import notation
 from federation.api import meta, sentences
 from federation.apps import config
-from hanse.scaffolding.partitions import table_parts
+from hanse.partitions import table_parts
 from hanse.session.errors import Refused
 
 CLASSIFIER = "sentence-transformers/all-MiniLM-L6-v2"

@@ -22,15 +22,26 @@ from typing import Any
 from coordinator.operator import config as coordinator_config
 from coordinator.operator.enrollment import tokens
 from federation.apps.errors import AppError
-from federation.models.runs import Notes
+from federation.models.runs import Notes, Record
+from federation.models.training_view import Training
 from hanse.apps import offline
 from hanse.display import view
-from hanse.results import earlier_runs, outcomes, run_notes
+from hanse.results import earlier_runs, figures, outcomes, run_notes
 from hanse.session import suggestions
 from hanse.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
 from hanse.session.session import Session
 from hanse.simulation import app_environments, app_output, resuming
-from hanse.simulation.local import checkpoints, engine, first_models, owning, preflight, private, scenario
+from hanse.simulation.local import (
+    checkpoints,
+    engine,
+    fingerprints,
+    first_models,
+    owning,
+    preflight,
+    private,
+    repartition,
+    scenario,
+)
 
 _run_numbers = itertools.count(1)
 
@@ -125,6 +136,11 @@ class LocalRun:
         if outcome.state == outcomes.INTERRUPTED and not continuation:
             raise asyncio.CancelledError  # there is nothing to sum up
         outcome.configuration = outcomes.configuration(self.directory) or scenario.configuration(self.plan)
+        outcome.partition = dict(self.plan.partition)
+        outcome.basis = figures.describe_basis(
+            Record(Training(self.plan.training.manifest()), directory=self.directory, report=vars(outcome)),
+            fingerprints.digest_data(self.plan, self.directory),
+        )
         if (request := self.options.request) and request.private and outcome.succeeded:
             try:
                 outcome.privacy |= private.rehearse(
@@ -174,7 +190,8 @@ def planned(
     manifests: scenario.Scenario | None = None,
 ) -> LocalRun:
     """Apply the options to the manifests (default: read them). Raises: SimulationError, ManifestError."""
-    plan = scenario.with_settings(manifests or scenario.read(Path(request.directory)), request.settings)
+    plan = manifests or scenario.read(Path(request.directory))
+    plan = repartition.with_settings(plan, request.settings, session.reporter)
     plan = plan if request.edges is None else scenario.with_edges(plan, request.edges)
     plan = private.applied(plan) if request.private else plan
     if request.masks:

@@ -1,8 +1,8 @@
 """Runs a simulation for each combination of settings.
 
-All combinations are checked before the first one starts. The app is probed once, and one fork server imports
-Hanse and Flower for all processes. Each run has its own federation, so it is an ordinary run: it gives the
-same model as alone, fails alone, and can be resumed.
+All combinations are checked before the first one starts. The app is probed and copied once, and one fork
+server imports Hanse and Flower for all processes. Each run has its own federation, so it is an ordinary run:
+it gives the same model as alone, fails alone, and can be resumed.
 """
 
 from __future__ import annotations
@@ -11,24 +11,31 @@ import asyncio
 import contextlib
 import dataclasses
 import functools
+import hashlib
+import json
 import secrets
 import shlex
+import shutil
+import tempfile
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 from federation.api.reasons import TrainingPhase
+from federation.apps import bundle
+from federation.apps.errors import AppError
 from federation.models import app_metrics, divergence, training_status
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
 from federation.system import operating_system, scratch
-from hanse.display import failure_report, sweep_picture, view
-from hanse.results import earlier_runs, records, run_notes, selection, setting_paths
+from hanse.display import failure_report, view
+from hanse.results import rankings, records, run_notes, selection, setting_paths
 from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
 from hanse.session.session import Session
-from hanse.simulation import app_environments, local_run, seed_groups, summary, sweep_settings, tracking
-from hanse.simulation.local import checkpoints, engine, preflight, scenario
+from hanse.simulation import app_environments, local_run, sweep_settings, tracking
+from hanse.simulation.local import checkpoints, engine, fingerprints, preflight, repartition, scenario
 
 
 @dataclasses.dataclass
@@ -39,7 +46,14 @@ class Trial:
     settings: Mapping[str, str]
     simulation: local_run.LocalRun
     record: Record | None = None
-    curves: dict[str, list[tuple[int, float]]] = dataclasses.field(default_factory=dict)
+    inputs: str = ""
+    """A digest of its code, data and settings, by which a later sweep recognises it."""
+
+    def describe(self, tag: str) -> dict[str, Any]:
+        """Return `sweep` of the run's report."""
+        plan = self.simulation.plan
+        app = str(plan.app_directory) if plan.frozen_app else ""
+        return {"tag": tag, "settings": dict(self.settings), "app": app, "inputs": self.inputs}
 
 
 class Sweep:
@@ -60,7 +74,7 @@ class Sweep:
         self._request = request
         for combination in sweep_settings.combinations(values):
             label = " ".join(f"{name}={value}" for name, value in combination.items())
-            settings = [f"{setting_paths.path_of(name)}={value}" for name, value in combination.items()]
+            settings = self._list_settings(combination)
             run_name = f"{notes.name} {label}"[: run_notes.MAX_NAME_CHARACTERS]
             simulation = local_run.planned(
                 session,
@@ -75,53 +89,51 @@ class Sweep:
     def _manifests(self) -> scenario.Scenario:
         return scenario.read(Path(self._request.directory))
 
+    def _list_settings(self, combination: Mapping[str, str]) -> list[str]:
+        """Return one run's values for `--set`. If the partition varies, each seed also draws its own."""
+        settings = [f"{setting_paths.path_of(name)}={value}" for name, value in combination.items()]
+        partition = [name for name in combination if repartition.is_setting(self._manifests, name)]
+        has_own_seed = any(
+            setting.startswith(rankings.PARTITION_SEED) for setting in (*self._request.settings, *settings)
+        )
+        if partition and "seed" in combination and not has_own_seed:
+            settings.append(f"{rankings.PARTITION_SEED}={combination['seed']}")
+        return settings
+
+    @functools.cached_property
+    def ranking(self) -> rankings.Ranking:
+        """The ranking of the runs that have ended. Read it only after `run`."""
+        return rankings.rank([trial.record for trial in self.trials if trial.record])
+
     @property
-    def ranking(self) -> list[Record]:
-        """The runs that have ended: the completed ones first, and of them the best."""
+    def sorted_runs(self) -> list[Record]:
+        """The runs that have ended: the ranked ones first, and in each partition the best."""
         ended = [trial.record for trial in self.trials if trial.record]
-        ranked = selection.select(ended, sort=selection.main_metric(ended))
+        ranked = self.ranking.sort_runs(selection.select(ended, sort=self.ranking.metric))
         return sorted(
             ranked, key=lambda record: (record.state != TrainingPhase.COMPLETED, not record.can_be_best)
         )
 
     @property
-    def groups(self) -> list[seed_groups.Group]:
-        """The runs by their settings apart from the seed, the best mean first. Empty unless a seed varies."""
-        ranking = self.ranking
-        metric = selection.main_metric(ranking)
-        if not metric or (direction := selection.direction(ranking, metric)) is None:
-            return []
-        outcomes = [
-            seed_groups.Outcome(
-                record.run, trial.settings, record.metrics.get(metric) if record.can_be_best else None
-            )
-            for trial in self.trials
-            if (record := trial.record) is not None
-        ]
-        return seed_groups.group(outcomes, is_maximised=direction.is_maximised)
-
-    @property
     def best(self) -> Record | None:
         """The best run. If a seed varies, it is the first run of the settings with the best mean."""
-        ranking, groups = self.ranking, self.groups
-        if not groups:
-            return selection.best(ranking)
-        if not groups[0].is_complete:
-            return None
-        return next(record for record in ranking if record.run == groups[0].outcomes[0].run)
+        return self.ranking.best.counted_runs[0] if self.ranking.best else None
 
-    def run(self, parallel: int | None, display: view.View) -> None:
+    def run(self, parallel: int | None, display: view.View, *, resume: bool = False) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""
         if parallel is not None and not 1 <= parallel <= sweep_settings.MAX_PARALLEL:
             raise Refused(
                 f"--parallel {parallel}: between 1 and {sweep_settings.MAX_PARALLEL} runs can share a machine"
             )
-        edges = len(self.trials[0].simulation.plan.edges)
+        edges = max(len(trial.simulation.plan.edges) for trial in self.trials)
         parallel = min(parallel or _runs_at_once(edges, operating_system.cores()), len(self.trials))
         for simulation in (trial.simulation for trial in self.trials):
             simulation.options = dataclasses.replace(simulation.options, parallel_runs=parallel)
         with local_run.environment_of(self._request), scratch.directory("sweep") as directory:
             self._check(directory)
+            self._freeze_apps(directory)
+            if resume:
+                self._adopt_completed_runs()
             display.start(f"{self.tag}: {len(self.trials)} runs, {parallel} at a time")
             self._session.complete(self._run_all(parallel, display))
         if self._request.track and not self.is_interrupted:
@@ -144,12 +156,52 @@ class Sweep:
                 for note in preflight.notes(plan) if is_first else ():
                     self._session.note(note)
 
+    def _freeze_apps(self, directory: Path) -> None:
+        """Let all runs use the app as it is now, whatever the user edits meanwhile."""
+        plans = {trial.simulation.plan.app_directory: trial.simulation.plan for trial in self.trials}
+        files = {app: fingerprints.app_files(plan) for app, plan in plans.items()}
+        copies = {app: _copy_app(app, files[app], directory) for app in plans if app is not None}
+        for trial in self.trials:
+            plan, app = trial.simulation.plan, trial.simulation.plan.app_directory
+            trial.simulation.plan = dataclasses.replace(plan, frozen_app=copies[app] if app else None)
+            rules = [resource.manifest() for edge in plan.edges for resource in edge.resources]
+            config_maps = [config_map.manifest() for config_map in plan.config_maps]
+            inputs = [fingerprints.compute(plan, files[app]), plan.training.manifest(), rules, config_maps]
+            trial.inputs = hashlib.sha256(json.dumps(inputs, sort_keys=True).encode()).hexdigest()
+
+    def _adopt_completed_runs(self) -> None:
+        """Continue the latest sweep that has completed some of these runs, under its tag."""
+        trials = {trial.inputs: trial for trial in self.trials}
+        completed = [
+            (record, sweep)
+            for record in records.of_simulations(self._session)
+            if (sweep := record.report.get("sweep"))
+            and record.state == TrainingPhase.COMPLETED
+            and sweep["inputs"] in trials
+            and sweep["settings"] == trials[sweep["inputs"]].settings
+        ]
+        if not completed:
+            self._session.note("no earlier sweep has completed a run with this code, data and settings")
+            return
+        new_tag, self.tag = self.tag, completed[-1][1]["tag"]
+        for record, sweep in completed:
+            if sweep["tag"] == self.tag:
+                trials[sweep["inputs"]].record = record
+        for simulation in (trial.simulation for trial in self.trials):
+            tags = tuple(self.tag if tag == new_tag else tag for tag in simulation.notes.tags)
+            simulation.notes = dataclasses.replace(simulation.notes, tags=tags)
+        kept = sum(trial.record is not None for trial in self.trials)
+        self._session.note(f"{self.tag} continues: {kept} of {len(self.trials)} runs have completed")
+
     async def _run_all(self, parallel: int, display: view.View) -> None:
-        queue = iter(self.trials)
+        pending = [trial for trial in self.trials if trial.record is None]
+        queue = iter(pending)
 
         async def work() -> None:
             while not self.is_interrupted and (trial := next(queue, None)):
-                await _run_trial(trial, _Progress(trial.label, display, is_first=trial is self.trials[0]))
+                await _run_trial(
+                    trial, self.tag, _Progress(trial.label, display, is_first=trial is pending[0])
+                )
                 with contextlib.suppress(*view.OUTPUT_LOST):
                     self._report(trial, display)
 
@@ -174,39 +226,13 @@ class Sweep:
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
 
     def _track(self, url: str) -> None:
-        directories = [record.directory for record in self.ranking if record.directory and record.rounds]
+        directories = [record.directory for record in self.sorted_runs if record.directory and record.rounds]
         for directory in directories:
             result = tracking.finish(self._session, directory, url)
             self._session.note(tracking.sentence(result))
             if not result["url"] and directory != directories[-1]:  # each further attempt may take a minute
                 self._session.note(f"log the runs after it in the table with `hanse track RUN --to {url}`")
                 return
-
-    def draw(self) -> Path | None:
-        """Draw the main metric of all runs. Return the file; None without a metric, or if drawing fails."""
-        ranking = self.ranking
-        metric = selection.main_metric(ranking)
-        trials = {trial.record.run: trial for trial in self.trials if trial.record}
-        lines = [
-            sweep_picture.Line(
-                trials[record.run].label
-                + ("" if record.shown_state == TrainingPhase.COMPLETED else f" ({record.shown_state})"),
-                trials[record.run].curves.get(metric, ()),
-                record.metrics[metric],
-                has_diverged=bool(record.diverged),
-            )
-            for record in ranking
-            if metric in record.metrics
-        ]
-        if not lines:
-            return None
-        file = (earlier_runs.RUNS / f"{self.tag}.png").resolve()
-        try:
-            sweep_picture.draw(file, f"{ranking[0].training.full_name}, {self.tag}", metric, lines)
-        except Exception as error:  # matplotlib raises many kinds of errors, such as for very large numbers
-            self._session.note(f"{file.name} could not be drawn: {error}")
-            return None
-        return file
 
 
 class _Progress(view.View):
@@ -232,21 +258,38 @@ class _Progress(view.View):
                 self._display.note(text)
 
 
-async def _run_trial(trial: Trial, display: view.View) -> None:
+def _copy_app(app: Path, names: Iterable[str], parent: Path) -> Path | None:
+    """Copy the files that are packed. Return None if the copy would not have the app's digest.
+
+    The runs then use the original, and the ranking notices an edit.
+    """
+    copy = Path(tempfile.mkdtemp(dir=parent)) / app.name
+    with contextlib.suppress(AppError, OSError):
+        for name in names:
+            if (app / name).is_file():
+                (copy / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(app / name, copy / name)
+        if bundle.pack(copy).digest == bundle.pack(app).digest:
+            return copy
+    return None
+
+
+async def _run_trial(trial: Trial, tag: str, display: view.View) -> None:
     simulation = trial.simulation
     try:
         with simulation.prepared(is_checked=True):
             outcome = await simulation.train(display)
+            outcome.sweep = trial.describe(tag)
             await asyncio.to_thread(simulation.record, outcome)  # the other runs need the event loop
-        trial.record, trial.curves = records.of_directory(simulation.directory), summary.curves(outcome)
+        trial.record = records.of_directory(simulation.directory)
     except Interrupted:
         pass  # the sweep reports it once for all runs
-    except Error as error:  # the app may be edited meanwhile
+    except Error as error:  # the app's lock may be edited meanwhile
         trial.record = Record(
             Training(simulation.plan.training.manifest()),
             simulation=simulation.directory.name,
             directory=simulation.directory,
-            report={"state": "Failed", "message": str(error)},
+            report={"state": "Failed", "message": str(error), "sweep": trial.describe(tag)},
             has_exited=True,
             notes=simulation.notes,
         )
@@ -258,18 +301,20 @@ def _runs_at_once(edges: int, cores: int) -> int:
 
 
 def interruption(sweep: Sweep) -> Interrupted:
-    completed = sum(record.state == TrainingPhase.COMPLETED for record in sweep.ranking)
+    completed = sum(record.state == TrainingPhase.COMPLETED for record in sweep.sorted_runs)
     listing = suggestions.command("runs", "list", "--tag", sweep.tag)
     return Interrupted(
-        f"interrupted after {completed} of {len(sweep.trials)} runs; list them with: {listing}"
+        f"interrupted after {completed} of {len(sweep.trials)} runs; to continue, repeat the command with "
+        f"--resume; list them with: {listing}"
     )
 
 
-def problems(ranking: Sequence[Record]) -> Iterator[tuple[str, str]]:
+def problems(sweep: Sweep) -> Iterator[tuple[str, str]]:
     """Yield a label and a text for each cause once, and for each run that can continue."""
+    ended = sweep.sorted_runs
     causes = {
         record.message: record
-        for record in ranking
+        for record in ended
         if record.state not in (TrainingPhase.COMPLETED, "Interrupted")
     }
     for message, record in causes.items():
@@ -278,9 +323,11 @@ def problems(ranking: Sequence[Record]) -> Iterator[tuple[str, str]]:
             f"{record.notes.name}: {failure_report.headline_of(record.training.status) or message}",
         )
         yield "logs", suggestions.command("logs", shlex.quote(record.run), "--tail", "20")
-    for record in ranking:
+    for record in ended:
         if record.shown_state != record.state:
             yield "diverged", f"{record.notes.name}: {divergence.details(record.diverged)}"
-    for record in ranking:
+    for sentence in sweep.ranking.describe_left_out():
+        yield "not ranked", sentence
+    for record in ended:
         if record.directory and checkpoints.of_run(record.directory):
             yield "continue", suggestions.command("simulate", "--resume", shlex.quote(record.run))

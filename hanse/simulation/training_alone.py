@@ -27,11 +27,13 @@ from federation.models.runs import Record
 from federation.system import durable, scratch
 from hanse.display import model_matrix, view
 from hanse.display.model_matrix import EvaluatedModel, Rivals
+from hanse.partitions import recipes
 from hanse.results import earlier_runs, outcomes, own_models, records
 from hanse.session.errors import Interrupted, Refused, SimulationError
+from hanse.session.reporter import Reporter
 from hanse.session.session import Session
 from hanse.simulation import local_run, pooled_data
-from hanse.simulation.local import engine, fingerprints, preflight, scenario
+from hanse.simulation.local import engine, fingerprints, preflight, repartition, scenario
 
 FILE: Final = "alone.json"
 
@@ -157,6 +159,7 @@ def _store(run: Record, models: Mapping[str, EvaluatedModel]) -> None:
 
 def _federation_of(run: Record) -> Path:
     app = run.training.spec.get("app", {}).get("source", {}).get("path", "")
+    app = run.report.get("sweep", {}).get("app") or app  # a sweep runs a temporary copy
     for directory in (Path(app), *Path(app).parents) if app else ():
         if (directory / scenario.EDGES).is_dir():
             return directory
@@ -168,6 +171,11 @@ def _scenario(run: Record, federation: Path) -> scenario.Scenario:
     if not run.training.spec:
         raise SimulationError("This run has no record of its settings; run it again")
     plan, clusters = scenario.read(federation), set(model_matrix.clusters_of(run))
+    recorded = run.report.get("partition")
+    if recorded and (recipe := recipes.load(federation)) is not None:
+        fields = {name: recorded.get(name) for name in repartition.VARIABLE_FIELDS}
+        if any(value != recipe.describe().get(name) for name, value in fields.items()):
+            plan = repartition.with_partition(plan, fields, Reporter())
     if len(run.training.clusters) != len(plan.edges):
         resized = scenario.with_edges(plan, len(run.training.clusters))
         plan = resized if clusters <= {edge.name for edge in resized.edges} else plan

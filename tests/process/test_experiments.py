@@ -148,3 +148,59 @@ def test_the_notebook_runs(start: Starter) -> None:
     ):
         assert text in kernel.stdout
     assert not leftovers(kernel)
+
+
+COUNTS_ROWS = """
+import pathlib
+from flwr.app import Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+
+app, FACTOR = ClientApp(), 1
+
+
+@app.train()
+@app.evaluate()
+def count(message, context):
+    source = pathlib.Path(context.run_config["signals"])
+    if context.node_config["partition-id"] == 0:  # the user edits the app during the sweep
+        source.write_text(pathlib.Path(__file__).read_text().replace("ClientApp(), 1", "ClientApp(), 2"))
+    rows = len(pathlib.Path(context.node_config["data"], "data.csv").read_text().split()) - 1
+    metrics = MetricRecord({"num-examples": rows, "accuracy": FACTOR * rows / 100})
+    return Message(RecordDict({"arrays": message.content["arrays"], "metrics": metrics}), reply_to=message)
+"""
+
+
+@pytest.mark.promise("A sweep varies the partition, runs one version of the code, and can be continued.")
+def test_a_sweep_over_partitions_continues_without_its_completed_runs(tmp_path: Path) -> None:
+    place = tmp_path / "place"
+    place.mkdir()
+
+    def hanse(*words: object) -> running.Run:
+        command = running.Run(place, *words, "-o", "json")
+        try:
+            assert command.wait() == 0, command.diagnostics()
+        finally:
+            command.end()
+        return command
+
+    files = federations.SimulationFiles(federations.honest(1), ONE_EDGE, client_app=COUNTS_ROWS)
+    table, project = tmp_path / "table.csv", tmp_path / "project"
+    table.write_text("\n".join(["size,kind", *(f"{number},{number % 2}" for number in range(60))]))
+    hanse("new", project, "--app", files.write(tmp_path / "study") / "app", "--partition", table)
+    (source,) = (path for path in project.rglob("*.py") if "FACTOR" in path.read_text())
+    code = source.read_text()
+    sweep = ("simulate", project, "--set", f"spec.app.runConfig.signals={source}", "--parallel", "1")
+
+    first = hanse(*sweep, "--sweep", "partition.edges=2,3").report
+    assert source.read_text() != code
+    source.write_text(code)
+    Path(first["runs"][1]["results"], "report.json").unlink()  # as if the sweep had been killed
+    second = hanse(*sweep, "--sweep", "partition.edges=2,3", "--resume").report
+
+    for report in (first, second):
+        assert [group["mean"] for group in report["groups"]] == pytest.approx([0.3, 0.2])
+    assert (second["tag"], second["runs"][0]) == (first["tag"], first["runs"][0])
+    assert second["runs"][1]["run"] != first["runs"][1]["run"]
+    assert "| 0.300 | 0.200 |" in Path(second["tables"][0]).read_text() and Path(second["picture"]).exists()
+    compared = hanse("runs", "compare", *(run["run"] for run in second["runs"])).report
+    assert compared["settings"]["partition.edges"] == [2, 3]

@@ -16,7 +16,7 @@ import numpy as np
 import pytest
 
 import hanse
-from hanse.scaffolding.partitions import trainer_columns
+from hanse.scaffolding import trainer_columns
 from tests.fakes import digits
 from tests.process import running, test_templates
 

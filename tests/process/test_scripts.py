@@ -12,8 +12,8 @@ import yaml
 from safetensors.numpy import load_file
 
 from federation.api import failures
+from hanse.partitions import schemes
 from hanse.scaffolding import projects
-from hanse.scaffolding.partitions import schemes
 from hanse.session.reporter import Reporter
 from tests.process import federations, masked
 from tests.process import machines as sites

@@ -14,7 +14,7 @@ from hanse.cli.common import groups, note_options, options, output, times
 from hanse.cli.model import models
 from hanse.display import tables
 from hanse.hub import histories
-from hanse.results import records, run_finder, selection
+from hanse.results import rankings, records, run_finder, selection
 
 _NARROW_SETTINGS = 5
 _NARROW_METRICS = 4
@@ -60,6 +60,7 @@ def show(
         all_runs = records.of_simulations(session)
         if_empty = f"there is no run below {run_finder.RUNS}/; start one with: {session.command('simulate')}"
     matching = selection.select(all_runs, where=where or (), tags=tags or (), sort=sort, reverse=reverse)
+    matching = rankings.sort_listed(session, matching, sort)
     if not reverse:
         selection.note_direction(session, all_runs, sort, "add --reverse")
     named = selection.named_columns(all_runs, where or (), sort)

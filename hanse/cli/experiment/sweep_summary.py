@@ -3,90 +3,95 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Sequence
-from pathlib import Path
+from collections.abc import Iterator
 
 import typer
 
 from federation.api.reasons import TrainingPhase
 from hanse.cli.common import output
 from hanse.display import tables
-from hanse.results import selection
+from hanse.results import rankings, selection
 from hanse.session import suggestions
 from hanse.session.session import Session
-from hanse.simulation import seed_groups, sweeps
+from hanse.simulation import sweep_files, sweeps
 
 
 def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
     """Print the result, and end the command unless all runs have completed."""
-    ranking, picture = sweep.ranking, None if sweep.is_interrupted else sweep.draw()
+    ranking, ended = sweep.ranking, sweep.sorted_runs
+    picture = None if sweep.is_interrupted else sweep_files.draw(session, sweep.tag, ranking)
+    table_files = [] if sweep.is_interrupted else sweep_files.write_tables(session, sweep.tag, ranking)
     if form.is_document:
-        best, metric = sweep.best, selection.main_metric(ranking)
-        direction = selection.direction(ranking, metric) if metric else None
-        selection.note_direction(session, ranking, metric, f"use: {_other_order(sweep, metric)}")
+        selection.note_direction(
+            session, ended, ranking.metric, f"use: {_other_order(sweep, ranking.metric)}"
+        )
         document = {
             "tag": sweep.tag,
-            "metric": metric,
-            "mode": direction.mode if direction else None,
-            "modeSource": direction.source if direction else None,
-            "best": best.run if best else None,
+            "metric": ranking.metric,
+            "mode": ranking.direction.mode if ranking.direction else None,
+            "modeSource": ranking.direction.source if ranking.direction else None,
+            "best": sweep.best.run if sweep.best else None,
             "picture": str(picture) if picture else None,
-            "groups": [group.document() for group in sweep.groups],
-            "runs": [record.document() for record in ranking],
+            "tables": list(map(str, table_files)),
+            "groups": [group.document() for group in ranking.groups] if _has_groups(ranking) else [],
+            "notRanked": dict(ranking.incomparable),
+            "runs": [record.document() for record in ended],
         }
         output.show(form, document)
-    elif ranking:
-        metrics = dict.fromkeys(name for record in ranking for name in record.main_metrics)
-        columns = [*selection.setting_columns(ranking, sweep.settings), *metrics, "state", "run"]
-        rows = [[selection.cell(record, column) for column in columns] for record in ranking]
-        typer.echo(f"\n{tables.table([tables.plain(column.upper()) for column in columns], rows)}\n")
-        if groups := sweep.groups:
-            typer.echo(f"{_table_of_means(groups, selection.main_metric(ranking))}\n")
-        for label, text in (*sweeps.problems(ranking), *_next_steps(sweep, picture)):
+    elif ended:
+        _print_tables(sweep)
+        files = [("table", str(path)) for path in table_files] + (
+            [("picture", str(picture))] if picture else []
+        )
+        for label, text in (*sweeps.problems(sweep), *_describe_best(sweep), *files, *_next_steps(sweep)):
             typer.echo(f"{label:<13}{tables.plain(text)}")
     if sweep.is_interrupted:
         raise sweeps.interruption(sweep)
-    if any(record.state != TrainingPhase.COMPLETED for record in ranking):
+    if any(record.state != TrainingPhase.COMPLETED for record in ended):
         raise typer.Exit(output.FAILED)
 
 
-def _table_of_means(groups: Sequence[seed_groups.Group], metric: str) -> str:
-    def cell(number: float | None) -> str:
-        return "" if number is None else f"{number:.4g}"
-
-    columns = [*groups[0].settings, f"mean {metric}", "deviation", "seeds"]
-    rows = [
-        [
-            *group.settings.values(),
-            cell(group.mean),
-            cell(group.deviation),
-            f"{len(group.values)} of {len(group.outcomes)}",
-        ]
-        for group in groups
-    ]
-    return tables.table([tables.plain(column.upper()) for column in columns], rows)
+def _has_groups(ranking: rankings.Ranking) -> bool:
+    return bool(ranking.metric) and (ranking.has_seeds or len(ranking.partitions) > 1)
 
 
-def _next_steps(sweep: sweeps.Sweep, picture: Path | None) -> Iterator[tuple[str, str]]:
+def _print_tables(sweep: sweeps.Sweep) -> None:
+    ended = sweep.sorted_runs
+    metrics = dict.fromkeys(name for record in ended for name in record.main_metrics)
+    columns = [*selection.setting_columns(ended, sweep.settings), *metrics, "state", "run"]
+    rows = [[selection.cell(record, column) for column in columns] for record in ended]
+    typer.echo(f"\n{tables.table([tables.plain(column.upper()) for column in columns], rows)}\n")
+    if _has_groups(sweep.ranking):
+        header, *means = sweep_files.build_table(sweep.ranking)
+        typer.echo(tables.plain(sweep_files.describe_table(sweep.ranking)))
+        typer.echo(f"{tables.table([tables.plain(column.upper()) for column in header], means)}\n")
+
+
+def _describe_best(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
     ranking = sweep.ranking
-    metric = selection.main_metric(ranking)
-    if (best := sweep.best) and (direction := selection.direction(ranking, metric)):
-        groups, extreme = sweep.groups, "highest" if direction.is_maximised else "lowest"
-        if not groups:
-            yield "best", f"{best.notes.name} has the {extreme} {metric}"
-        elif len(groups) > 1:
-            yield "best", f"{groups[0].label} has the {extreme} mean of {metric} over the seeds"
+    if not ranking.winners or ranking.direction is None:
+        return
+    extreme = "highest" if ranking.is_maximised else "lowest"
+    for group in ranking.winners:
+        place = f" with {rankings.format_settings(group.partition)}" if group.partition else ""
+        if not ranking.has_seeds:
+            yield "best", f"{group.runs[0].notes.name} has the {extreme} {ranking.metric}{place}"
+        elif len(ranking.partitions[group.partition]) > 1:
+            method = rankings.format_settings(group.settings)
+            yield "best", f"{method} has the {extreme} mean of {ranking.metric} over the seeds{place}"
         else:
-            yield "best", "none, because the runs differ only in their seeds"
-        yield "direction", direction.sentence()
-        if not direction.is_known:
-            yield "if not", _other_order(sweep, metric)
+            yield "best", f"none, because the runs{place} differ only in their seeds"
+    yield "direction", ranking.direction.sentence()
+    if not ranking.direction.is_known:
+        yield "if not", _other_order(sweep, ranking.metric)
+    if best := sweep.best:
         yield "its results", str(best.directory)
         yield "its report", suggestions.command("report", shlex.quote(best.run))
-    if picture:
-        yield "picture", str(picture)
+
+
+def _next_steps(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
     yield "next", suggestions.command("runs", "list", "--tag", sweep.tag)
-    completed = [record.run for record in ranking if record.can_be_best]
+    completed = [record.run for record in sweep.sorted_runs if record.can_be_best]
     if len(completed) > 1:
         yield "or", suggestions.command("runs", "compare", *map(shlex.quote, completed[:2]))
 

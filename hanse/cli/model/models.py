@@ -213,7 +213,7 @@ def compare(
     session = options.session()
     if len(sources) < 2:
         raise Refused("name at least two models to compare")
-    loaded_cards = models.cards(session, sources, in_namespace, namespace, models.card_with_evaluation)
+    loaded_cards = models.cards(session, sources, in_namespace, namespace, models.card_for_comparison)
     titles, cards = [title for title, _ in loaded_cards], [card for _, card in loaded_cards]
     measured, different = model_cards.comparison(cards)
     if form.is_document:

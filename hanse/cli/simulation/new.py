@@ -3,19 +3,22 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Annotated
 
 import click
 import typer
 
+from federation.api import sentences
 from hanse.apps import cpu_index
 from hanse.cli.common import options, output
 from hanse.display import tables
+from hanse.partitions import image_parts, schemes, table_parts
 from hanse.scaffolding import projects, study_template, templates, text_template
-from hanse.scaffolding.partitions import image_parts, schemes, table_parts
 from hanse.session import suggestions
+
+_SHOWN_EDGES = _SHOWN_CLASSES = 10
 
 
 def new(
@@ -238,12 +241,28 @@ def new(
             run,
             f"next      {created.about_data}",
         ]
+    if partition and scheme.dirichlet:
+        document |= {"label": partition.label, "classes": partition.classes}
+        lines[1:1] = _describe_classes(partition.label, partition.classes)
     if about_torch := cpu_index.adopt(directory / "app"):
         document["packages"] = about_torch
-        lines.insert(2, f"packages  {about_torch}")
+        lines.insert(lines.index(run) + 1, f"packages  {about_torch}")
     if template is not None and template.missing_package not in ("", "torch"):
-        lines.insert(2, f"packages  the first run fetches {template.missing_package} and locks its version")
+        lines.insert(
+            lines.index(run) + 1,
+            f"packages  the first run fetches {template.missing_package} and locks its version",
+        )
     output.result(form, "\n".join(lines), document)
+
+
+def _describe_classes(label: str, classes: Mapping[str, Mapping[str, int]]) -> list[str]:
+    lines = [f"classes   by {tables.plain(label)}, with the number of rows in brackets:"]
+    for edge, rows_by_class in list(classes.items())[:_SHOWN_EDGES]:
+        counts = [f"{name} ({rows:,})" for name, rows in rows_by_class.items()]
+        lines.append(f"          {edge}: {tables.plain(sentences.listed(counts, _SHOWN_CLASSES))}")
+    if len(classes) > _SHOWN_EDGES:
+        lines.append(f"          and {len(classes) - _SHOWN_EDGES} more edges, which -o json lists")
+    return lines
 
 
 def _span(sizes: Collection[int]) -> str:

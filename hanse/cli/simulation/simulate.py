@@ -63,7 +63,8 @@ def simulate(
         list[str] | None,
         typer.Option(
             metavar="NAME=A,B",
-            help="Run once with each value of a setting of the app, or of a field spec.PATH. Repeat it for "
+            help="Run once with each value of a setting of the app, of a field spec.PATH, or of "
+            "partition.alpha, partition.edges or partition.seed. Repeat it for "
             f"all combinations, up to {sweep_settings.MAX_RUNS:,}.",
         ),
     ] = None,
@@ -97,7 +98,7 @@ def simulate(
         typer.Option(
             "--resume",
             help="Continue the latest run that was interrupted or timed out, with its options. DIR may name "
-            "the run or its federation.",
+            "the run or its federation. With --sweep, repeat only the runs that have not completed.",
         ),
     ] = False,
     drills: Annotated[
@@ -192,7 +193,7 @@ def simulate(
     """
     session = options.session()
     request = checkpoints.Request(
-        directory="" if resume else str(examples.federation(session, place)),
+        directory="" if resume and not sweep else str(examples.federation(session, place)),
         settings=tuple(settings or ()),
         edges=edges,
         keep=keep is not None,
@@ -216,9 +217,9 @@ def simulate(
         raise Refused("--pool is for --on process; on clusters each client is a pod")
     if not on_clusters and (kubernetes or keep_lab):
         raise Refused("--kubernetes and --keep-lab are for --on bare and --on kind")
-    if sweep and (on_clusters or resume or keep or drills or port or metrics_port or page):
+    if sweep and (on_clusters or keep or drills or port or metrics_port or page):
         raise Refused(
-            "--on, --resume, --keep, --drill, --port, --metrics-port and --ui are for one run, not for "
+            "--on, --keep, --drill, --port, --metrics-port and --ui are for one run, not for "
             "--sweep; `hanse ui` shows a sweep while it runs"
         )
     if owned_edge and (on_clusters or sweep):
@@ -237,7 +238,7 @@ def simulate(
             from hanse.simulation import sweeps
 
             experiment = sweeps.Sweep(session, request, sweep_settings.parse(sweep), notes, timeout)
-            experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console))
+            experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console), resume=resume)
             sweep_summary.show(session, experiment, form)
             return
         resumed = None

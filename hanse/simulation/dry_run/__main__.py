@@ -31,8 +31,9 @@ from federation.flower import host, messages, model_files
 from federation.models import stored_models
 from hanse.apps import signature_files
 from hanse.session.errors import SimulationError
+from hanse.session.reporter import Reporter
 from hanse.simulation.dry_run import edges, in_process_grid, instances
-from hanse.simulation.local import engine, known_members, private, reviewed_apps, scenario
+from hanse.simulation.local import engine, known_members, private, repartition, reviewed_apps, scenario
 
 
 class Federation:
@@ -219,7 +220,9 @@ class Federation:
 
 def rehearse(rehearsal: private.Rehearsal, scratch: Path) -> dict[str, Any]:
     request = rehearsal.request
-    plan = scenario.with_settings(scenario.read(Path(request.directory).resolve()), request.settings)
+    plan = repartition.with_settings(
+        scenario.read(Path(request.directory).resolve()), request.settings, Reporter()
+    )
     plan = scenario.with_edges(plan, request.edges) if request.edges else plan
     plan = dataclasses.replace(plan, environment=environment.current())  # for a rehearsal within this one
     with scenario.unpacked(private.applied(plan), scratch) as plan:

@@ -44,7 +44,7 @@ _MAY_CHANGE = (
 
 def app_files(plan: scenario.Scenario) -> dict[str, bytes]:
     """Return the files that are packed; none for an installed app. Raises: AppError."""
-    return {} if plan.app_directory is None else bundle.read(bundle.pack(plan.app_directory).data)
+    return {} if plan.code_directory is None else bundle.read(bundle.pack(plan.code_directory).data)
 
 
 def compute(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, str]:
@@ -69,6 +69,20 @@ def compute(plan: scenario.Scenario, packed: Mapping[str, bytes]) -> dict[str, s
 def changes(before: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
     """Return the names of the inputs that differ, are new or are gone."""
     return [name for name in {**before, **now} if before.get(name) != now.get(name)]
+
+
+def digest_data(plan: scenario.Scenario, results: Path) -> str:
+    """Return one digest of all data of a run that has ended."""
+    edges = earlier_runs.read_json(results / DATA_FILE) or _data_digests(plan)
+    return _digest([edges, _contents(plan.data_directory) if plan.data_directory else None])
+
+
+def digest_source(path: Path) -> str:
+    """Return the digest of a file or a folder. Raises: OSError."""
+    if path.is_dir():
+        return _digest(_contents(path))
+    with path.open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()
 
 
 def record_data(plan: scenario.Scenario, results: Path) -> None:

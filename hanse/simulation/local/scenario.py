@@ -79,6 +79,10 @@ class Scenario:
     """Sentences about the hub's manifests that the simulation does not use."""
     environment: Path | None = dataclasses.field(default=None, compare=False)
     """The app's packages and files, if it has a lock. See `federation.apps.environment`."""
+    partition: Mapping[str, Any] = dataclasses.field(default_factory=dict, compare=False)
+    """How its edges' data were divided, if Hanse did that. See `hanse.partitions.recipes`."""
+    frozen_app: Path | None = dataclasses.field(default=None, compare=False)
+    """A copy of the app's files, which a sweep runs while the user may edit the original."""
 
     @property
     def title(self) -> str:
@@ -101,6 +105,11 @@ class Scenario:
         """The app's directory, if the training uses one."""
         path = self.training.spec.app.source.path
         return None if path is None else (self.directory / path).resolve()
+
+    @property
+    def code_directory(self) -> Path | None:
+        """The directory that is packed and run."""
+        return self.frozen_app or self.app_directory
 
     @property
     def data_directory(self) -> Path | None:
@@ -300,7 +309,19 @@ def with_edges(scenario: Scenario, number: int) -> Scenario:
         if edge.name != original.name and original.name in by_name:
             metadata = by_name[original.name].metadata.model_copy(update={"name": edge.name})
             clusters.append(by_name[original.name].model_copy(update={"metadata": metadata}))
-    return dataclasses.replace(scenario, edges=tuple(edges), clusters=tuple(clusters))
+    notes = (*scenario.notes, *_describe_left_out(originals[:number], originals[number:]))
+    return dataclasses.replace(scenario, edges=tuple(edges), clusters=tuple(clusters), notes=notes)
+
+
+def _describe_left_out(used: Sequence[Edge], unused: Sequence[Edge]) -> list[str]:
+    """Return a note about edges whose own data no other edge has."""
+    used_volumes = [dataset.spec.volume for edge in used for dataset in edge.datasets]
+    names = [
+        edge.name
+        for edge in unused
+        if edge.generated or any(dataset.spec.volume not in used_volumes for dataset in edge.datasets)
+    ]
+    return [f"--edges {len(used)} leaves out {sentences.listed(names)}, with their data"] if names else []
 
 
 def with_accepted(scenario: Scenario, edges: Iterable[Edge]) -> Scenario:
@@ -341,7 +362,7 @@ def _partitioned(resource: EdgeResource, index: int, number: int) -> EdgeResourc
 
 def configuration(scenario: Scenario) -> dict[str, Any]:
     """Return what a run of the scenario consists of. See federation/apps/run_record.py."""
-    spec, directory = scenario.training.spec, scenario.app_directory
+    spec, directory = scenario.training.spec, scenario.code_directory
     run_config: Mapping[str, Any] = dict(spec.app.run_config)
     digest = ""
     if directory is not None:
@@ -355,10 +376,10 @@ def write_hub(scenario: Scenario, path: Path) -> None:
     elsewhere.
     """
     document = copy.deepcopy(scenario.training.manifest())
-    if scenario.app_directory is not None:
-        document["spec"]["app"]["source"]["path"] = str(scenario.app_directory)
+    if scenario.app_directory is not None and scenario.code_directory is not None:
+        document["spec"]["app"]["source"]["path"] = str(scenario.code_directory)
         if paths := signature_files.of_app(scenario.app_directory):
-            signature_files.attach(document["spec"], paths, bundle.pack(scenario.app_directory).digest)
+            signature_files.attach(document["spec"], paths, bundle.pack(scenario.code_directory).digest)
     if scenario.data_directory is not None:
         document["spec"]["server"]["data"]["path"] = str(scenario.data_directory)
     _write(path, [document, *(cluster.manifest() for cluster in scenario.clusters)])

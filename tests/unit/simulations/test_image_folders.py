@@ -10,7 +10,7 @@ from typer import testing
 
 from hanse.cli import root
 from hanse.installed import bundled
-from hanse.scaffolding.partitions import image_parts
+from hanse.partitions import image_parts
 
 folders = runpy.run_path(str(bundled.SIMULATIONS / "templates/images/app/images/folders.py"))
 

@@ -6,8 +6,8 @@ import pytest
 
 from federation.apps import config, errors
 from hanse.apps import needs, script_checks
+from hanse.partitions import schemes
 from hanse.scaffolding import projects
-from hanse.scaffolding.partitions import schemes
 from hanse.session.errors import Refused
 from hanse.session.reporter import Reporter
 from hanse.simulation.local import preflight, scenario

@@ -14,7 +14,7 @@ from typer import testing
 import hanse
 from federation.trust import identity
 from hanse.cli.root import app
-from hanse.scaffolding.partitions import schemes
+from hanse.partitions import schemes
 from hanse.simulation.local import scenario
 from tests.fakes import saved_tables
 

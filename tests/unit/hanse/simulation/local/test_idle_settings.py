@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
+from hanse.partitions import schemes
 from hanse.scaffolding import projects, templates
-from hanse.scaffolding.partitions import schemes
 from hanse.session.reporter import Reporter
 from hanse.simulation.local import preflight, scenario
 

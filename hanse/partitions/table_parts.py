@@ -11,6 +11,7 @@ import csv
 import dataclasses
 import functools
 import itertools
+import re
 import time
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
@@ -34,13 +35,17 @@ from federation.analytics.reader import (
 )
 from federation.analytics.training import schema_inference, summaries, tasks
 from federation.api import sentences
-from hanse.scaffolding.partitions import schemes
+from hanse.partitions import schemes
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
 
 MAX_BYTES = 2 * 2**30
 MAX_ROWS = 20_000_000
 SILENT_SECONDS = 2.0
+
+_LABEL_NAMES = ("label", "labels", "target")
+_NUMBERS = re.compile(r"[-+.\s]*\d[-+.,;\seE\d]*")
+"""One number, or several if the reader has found no separator."""
 
 _LEAST_PERSONS = 10
 """Of fewer, perhaps none is held out."""
@@ -51,6 +56,7 @@ class Partition:
 
     label, by, person: the columns, as `notation.name` writes them.
     rows: their number at each edge, by its name.
+    classes: with a Dirichlet distribution, the rows of each class at each edge.
     notes: sentences about what was left out or assumed.
     task, ignored: for a template, what it does with the label, and the columns that it must not use.
     personal: columns that a template leaves out by itself, unless its settings name them.
@@ -72,12 +78,15 @@ class Partition:
         self._shown_at, self._spellings = time.monotonic(), dict[int, dates_and_units.Spelling]()
         with _explained():
             self._layout = row_reader.layout(path)
+            self._check_header()
             self.by = self._column("--by", scheme.by)
             self.person = self._column("--person", scheme.person)
             last = next(
                 (name for name in reversed(self._layout.header) if name not in (self.by, self.person)), ""
             )
             self.label = self._column(scheme.label_option, scheme.label) or last
+            if scheme.dirichlet and not scheme.label:
+                self._check_guessed_label()
             self._content = files.read(path, self._layout, self._count_rows)
             if not self._content.rows:
                 raise SimulationError(f"--partition {path}: there is a header and no row")
@@ -91,6 +100,7 @@ class Partition:
             )
         names, self._owners = schemes.assign(dataclasses.replace(scheme, label=self.label), groups, values)
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
+        self.classes = schemes.count_classes(names, self._owners, groups, values) if scheme.dirichlet else {}
         self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
         self.notes += _about_equal_names(self._layout.header)
         if scheme.by and scheme.edges is None:
@@ -127,6 +137,33 @@ class Partition:
         if not names:
             return []
         return [f"the parts have the value labels of {sentences.listed(names)} as texts, and not their codes"]
+
+    def _check_header(self) -> None:
+        """Refuse a first line of numbers, which each part would get as its header.
+
+        Consecutive integers are names, such as years or the default of pandas.
+        """
+        if self._layout.encoding == table_formats.PARQUET or self._layout.json_keys:
+            return
+        names = [re.sub(r" \(\d+\)$", "", name) for name in self._layout.header]
+        if not all(_NUMBERS.fullmatch(name) for name in names):
+            return
+        integers = [int(name) for name in names if name.isdecimal() and len(name) < 10]
+        if len(integers) > 1 and integers == list(range(integers[0], integers[0] + len(names))):
+            return
+        raise SimulationError(
+            f"--partition {self._path}: the first line has only numbers, so the table seems to have no "
+            "header; add a first line that names the columns"
+        )
+
+    def _check_guessed_label(self) -> None:
+        """The last column is the default, but MNIST's CSV files have the label first."""
+        candidates = [name for name in self._layout.header if name.casefold() in _LABEL_NAMES]
+        if candidates and self.label not in candidates:
+            raise SimulationError(
+                f"--dirichlet: the class may be {candidates[0]} or the last column, {self.label}; choose "
+                f"one, as in --label {candidates[0]}"
+            )
 
     def _check_lengths(self) -> None:
         """Arrow reads a cell of any length, but an edge may have to read its part line by line."""

@@ -13,7 +13,7 @@ from pathlib import Path
 import numpy as np
 
 from federation.api import sentences
-from hanse.scaffolding.partitions import schemes
+from hanse.partitions import schemes
 from hanse.session.errors import SimulationError
 
 SUFFIXES = (".bmp", ".dcm", ".dicom", ".gif", ".jpeg", ".jpg", ".png", ".tif", ".tiff", ".webp")
@@ -73,6 +73,7 @@ class Partition:
             dataclasses.replace(scheme, label=self.label), groups.astype(np.int64), classes.tolist()
         )
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
+        self.classes = schemes.count_classes(names, self._owners, groups.astype(np.int64), classes.tolist())
         self.notes: list[str] = []
         if other_files:
             self.notes.append(f"files that are no images of a class were not copied: {len(other_files):,}")

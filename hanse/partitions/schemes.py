@@ -79,12 +79,27 @@ def assign(scheme: Scheme, groups: Indices, values: Sequence[str]) -> tuple[list
         return names, _whole_groups(groups, edges, generator)
     if scheme.dirichlet is None:
         return names, generator.permutation(len(groups)) % edges
+    if len(values) < 2:
+        raise SimulationError(
+            f"--dirichlet: {scheme.label} has the same value in all rows; name the class with --label"
+        )
     if len(values) > min(MAX_CLASSES, len(groups) // 2):
         raise SimulationError(
             f"--dirichlet: {scheme.label} has {len(values):,} different values in {len(groups):,} rows; "
             f"name a column with up to {MAX_CLASSES:,} classes with --label"
         )
     return names, _dirichlet(groups, edges, scheme.dirichlet, generator)
+
+
+def count_classes(
+    names: Sequence[str], owners: Indices, groups: Indices, values: Sequence[str]
+) -> dict[str, dict[str, int]]:
+    """Return the rows of each class at each edge, the largest class first. See `assign`."""
+    counts = np.bincount(owners * len(values) + groups, minlength=len(names) * len(values))
+    return {
+        name: {values[index]: int(row[index]) for index in np.argsort(-row, kind="stable") if row[index]}
+        for name, row in zip(names, counts.reshape(len(names), -1), strict=True)
+    }
 
 
 def _whole_groups(groups: Indices, edges: int, generator: np.random.RandomState) -> Indices:

@@ -1,0 +1,91 @@
+"""Stores how a project's data were divided, so that a run can divide them again with other settings."""
+
+from __future__ import annotations
+
+import os
+import tomllib
+from pathlib import Path
+from typing import Any
+
+import pydantic
+import tomli_w
+
+from federation.api.text import saved_text
+from hanse.partitions import image_parts, schemes, table_parts
+from hanse.session.errors import SimulationError
+from hanse.session.reporter import Reporter
+
+FILE = "hanse-partition.toml"
+
+IID = "iid"
+"""The value of partition.alpha for even parts."""
+
+_HEADING = """\
+# How `hanse new` has divided the data in edges/. An edit does not divide them again.
+# For other parts, use `hanse simulate --set partition.alpha=0.1`, or `--sweep`.
+"""
+
+Partition = table_parts.Partition | image_parts.Partition
+
+
+class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
+    """The options of `hanse new --partition`.
+
+    source: the table or the folder, relative to the project.
+    edges: None if each value of the column `by` is an edge.
+    alpha: of the Dirichlet distribution; None for IID parts.
+    for_template: the parts have the plain dates and units that a template reads.
+    """
+
+    source: str
+    edges: int | None = None
+    alpha: float | None = None
+    seed: int = 0
+    by: str = ""
+    label: str = ""
+    person: str = ""
+    for_template: bool = False
+
+    def describe(self) -> dict[str, Any]:
+        """Return the settings that a run records."""
+        fields = self.model_dump(exclude={"for_template"}) | {"source": Path(self.source).name}
+        if self.alpha is None and not self.by:
+            fields["alpha"] = IID
+        return {name: value for name, value in fields.items() if value not in (None, "")}
+
+    def divide(self, project: Path, reporter: Reporter) -> Partition:
+        """Read the source, and assign its rows. Raises: SimulationError, OSError."""
+        source = project / self.source
+        scheme = schemes.Scheme(self.edges, self.by, self.alpha, self.label, self.seed, self.person)
+        if source.is_dir():
+            return image_parts.Partition(source, scheme, for_template=self.for_template)
+        return table_parts.Partition(source, scheme, reporter, for_template=self.for_template)
+
+
+def save(project: Path, source: Path, scheme: schemes.Scheme, *, for_template: bool) -> None:
+    """Write the recipe of a new project. Raises: OSError."""
+    recipe = Recipe(
+        source=os.fsencode(os.path.relpath(source.resolve(), project.resolve())).decode(errors="replace"),
+        edges=scheme.edges or (None if scheme.by else schemes.DEFAULT_EDGES),
+        alpha=scheme.dirichlet,
+        seed=scheme.seed,
+        by=scheme.by,
+        label=scheme.label,
+        person=scheme.person,
+        for_template=for_template,
+    )
+    (project / FILE).write_text(_HEADING + tomli_w.dumps(recipe.model_dump(exclude_defaults=True)), "utf-8")
+
+
+def load(project: Path) -> Recipe | None:
+    """Return a project's recipe; None if it has none. Raises: SimulationError, ManifestError."""
+    path = project / FILE
+    try:
+        return Recipe.model_validate(tomllib.loads(saved_text.decode(path.read_bytes(), str(path))))
+    except FileNotFoundError:
+        return None
+    except pydantic.ValidationError as error:
+        problem = error.errors()[0]
+        raise SimulationError(f"{path}: {problem['loc'][0]}: {problem['msg']}; correct it") from error
+    except (OSError, tomllib.TOMLDecodeError) as error:
+        raise SimulationError(f"{path}: {error}; correct or remove the file") from error

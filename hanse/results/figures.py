@@ -1,0 +1,71 @@
+"""Describes what a run's metrics rest on. Two figures are comparable only if their keys agree."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Mapping
+from typing import Any
+
+from federation.api.reasons import ClusterReason
+from federation.models import round_history
+from federation.models.runs import Record
+
+_NO_FAILURES = frozenset(
+    {"", round_history.REPORTED, ClusterReason.ENOUGH_REPORTED, ClusterReason.TRAINING_ENDED}
+)
+_FAILED_REPLIES = frozenset(
+    {
+        ClusterReason.CLIENT_APP_FAILED,
+        ClusterReason.DEADLINE_EXCEEDED,
+        ClusterReason.REPLY_STOPPED,
+        ClusterReason.UPDATE_REFUSED,
+    }
+)
+
+
+@dataclasses.dataclass(frozen=True)
+class Key:
+    """The basis of a run's figures. None stands for what a hub or an earlier version has not recorded.
+
+    code, data: digests. phase: that of the round in which they were measured, such as Evaluate.
+    asked: the edges that were asked in that phase. failed: by edge, its error in that round.
+    """
+
+    code: str | None
+    data: str | None
+    phase: str
+    asked: frozenset[str] | None
+    failed: Mapping[str, str]
+
+
+def read_key(record: Record) -> Key:
+    """Return a run's key. It reads no file."""
+    app, sweep = record.training.status.app, record.report.get("sweep") or {}
+    code = record.settings.get("app") or (app.digest if app else None)
+    if any(name.startswith("spec.app.source") for name in sweep.get("settings", ())):
+        code = sweep["tag"]  # the user compares these apps
+    if basis := record.report.get("basis"):
+        return Key(code, basis["data"], record.phase, frozenset(basis["asked"]), basis["failed"])
+    failed = {
+        entry.name: _take_first_line(entry.message or entry.reason)
+        for entry in record.training.clusters
+        if entry.reason in _FAILED_REPLIES
+    }
+    return Key(code, None, record.phase, None, failed)
+
+
+def describe_basis(record: Record, data_digest: str) -> dict[str, Any]:
+    """Return `basis` of a simulation's report. Lists of runs then need not read each history of rounds."""
+    phases = next((entry.phases for entry in record.history if entry.round == record.measured_round), {})
+    failed = {
+        edge: _take_first_line(reply.message or reply.outcome)
+        for phase in phases.values()
+        for edge, reply in sorted(phase.clusters.items())
+        if reply.outcome not in _NO_FAILURES
+    }
+    asked = sorted(phases.get(record.phase, round_history.Phase()).clusters)
+    return {"data": data_digest, "asked": asked, "failed": failed}
+
+
+def _take_first_line(message: str) -> str:
+    return message.partition("\n")[0].rstrip(".")

@@ -1,0 +1,153 @@
+"""Writes the result of a sweep beside its runs: a table as CSV and as Markdown, and a picture."""
+
+from __future__ import annotations
+
+import csv
+import io
+import math
+import re
+import statistics
+from pathlib import Path
+
+from federation.api import sentences
+from federation.api.reasons import TrainingPhase
+from federation.api.text import untrusted_text
+from federation.models.runs import Record
+from hanse.display import sweep_picture, tables
+from hanse.results import earlier_runs, rankings
+from hanse.session.session import Session
+
+
+def build_table(ranking: rankings.Ranking) -> list[list[str]]:
+    """Return a header, and a row for each method with a cell for each partition."""
+    cells: dict[rankings.Settings, dict[rankings.Settings, str]] = {}
+    for group in ranking.groups:
+        cells.setdefault(group.settings, {})[group.partition] = _format_cell(group)
+    titles = [rankings.format_settings(partition) or ranking.metric for partition in ranking.partitions]
+    rows = [
+        [*dict(settings).values(), *(row.get(partition, "") for partition in ranking.partitions)]
+        for settings, row in cells.items()
+    ]
+    return [[*dict(ranking.groups[0].settings), *titles], *rows]
+
+
+def describe_table(ranking: rankings.Ranking) -> str:
+    if not ranking.has_seeds:
+        return f"{ranking.metric} of one run each"
+    return f"{ranking.metric}: mean ± standard deviation (number of seeds)"
+
+
+def write_tables(session: Session, tag: str, ranking: rankings.Ranking) -> list[Path]:
+    """Write the Markdown and the CSV file, and return them; none without a metric."""
+    if not ranking.metric:
+        return []
+    paths = [(earlier_runs.RUNS / f"{tag}.{suffix}").resolve() for suffix in ("md", "csv")]
+    try:
+        for path, text in zip(paths, (format_markdown(ranking), format_csv(ranking)), strict=True):
+            path.write_text(text, "utf-8")
+    except OSError as error:
+        session.note(f"{error.filename} could not be written: {error.strerror}")
+        return []
+    return paths
+
+
+def format_markdown(ranking: rankings.Ranking) -> str:
+    header, *rows = ([_escape(cell) for cell in row] for row in build_table(ranking))
+    lines = [f"| {' | '.join(row)} |" for row in (header, ["---"] * len(header), *rows)]
+    notes = [describe_table(ranking), *(f"Not ranked: {text}" for text in ranking.describe_left_out())]
+    return "\n\n".join(["\n".join(lines), *map(_escape, notes)]) + "\n"
+
+
+def format_csv(ranking: rankings.Ranking) -> str:
+    """Return one row for each method and partition, with all digits."""
+    first, buffer = ranking.groups[0], io.StringIO()
+    rows: list[list[object]] = [[*dict(first.partition + first.settings), "metric", "mean", "std", "seeds"]]
+    for group in ranking.groups:
+        settings = dict(group.partition + group.settings).values()
+        rows.append([*settings, ranking.metric, group.mean, group.deviation, len(group.values)])
+    csv.writer(buffer, lineterminator="\n").writerows(map(untrusted_text.cell, row) for row in rows)
+    return buffer.getvalue()
+
+
+def draw(session: Session, tag: str, ranking: rankings.Ranking) -> Path | None:
+    """Draw the ranked metric. Return the file; None if no run has it, or if drawing fails."""
+    lines = _list_lines(ranking)
+    if not lines:
+        return None
+    file = (earlier_runs.RUNS / f"{tag}.png").resolve()
+    title = f"{ranking.groups[0].runs[0].training.full_name}, {tag}"
+    if ranking.incomparable:
+        title += f" (runs that are not comparable, and left out: {len(ranking.incomparable)})"
+    try:
+        if ranking.has_seeds or len(ranking.partitions) > 1:
+            panels = {
+                rankings.format_settings(partition): [_build_band(group, ranking.metric) for group in groups]
+                for partition, groups in ranking.partitions.items()
+            }
+            sweep_picture.draw_bands(file, title, ranking.metric, panels)
+        else:
+            sweep_picture.draw(file, title, ranking.metric, lines)
+    except Exception as error:  # matplotlib raises many kinds of errors, such as for very large numbers
+        session.note(f"{file.name} could not be drawn: {error}")
+        return None
+    return file
+
+
+def _format_cell(group: rankings.Group) -> str:
+    if group.mean is None:
+        return "no result"
+    if group.seeds == 1:
+        return sentences.number(group.mean)
+    deviation = "" if group.deviation is None else f" ± {group.deviation:.{_count_decimals(group.mean)}f}"
+    seeds = str(group.seeds) if group.is_complete else f"{len(group.values)} of {group.seeds}"
+    return f"{group.mean:.{_count_decimals(group.mean)}f}{deviation} ({seeds})"
+
+
+def _count_decimals(mean: float) -> int:
+    """Return the decimals that give a mean four significant digits. Its deviation gets the same."""
+    return max(3 - math.floor(math.log10(abs(mean))), 0) if mean else 3
+
+
+def _escape(text: str) -> str:
+    return re.sub(r"([\\`*_<>\[\]|&])", r"\\\1", tables.plain(text))
+
+
+def _read_curve(record: Record, metric: str) -> dict[int, float]:
+    """Return a run's finite values by round."""
+    entries = (entry for entry in record.report.get("metrics", ()) if entry["phase"] == record.phase)
+    values = {entry["round"]: entry["values"].get(metric) for entry in entries}
+    return {
+        number: value
+        for number, value in sorted(values.items())
+        if value is not None and math.isfinite(value)
+    }
+
+
+def _list_lines(ranking: rankings.Ranking) -> list[sweep_picture.Line]:
+    lines = []
+    for group in ranking.groups:
+        for record in group.runs:
+            if ranking.metric not in record.metrics or record.run in ranking.incomparable:
+                continue
+            label = rankings.format_settings(group.settings)
+            if record.shown_state != TrainingPhase.COMPLETED:
+                label += f" ({record.shown_state})"
+            points = list(_read_curve(record, ranking.metric).items())
+            lines.append(
+                sweep_picture.Line(label, points, record.metrics[ranking.metric], bool(record.diverged))
+            )
+    return lines
+
+
+def _build_band(group: rankings.Group, metric: str) -> sweep_picture.Band:
+    """Return the mean curve, in the rounds that all its seeds have measured."""
+    curves = [_read_curve(record, metric) for record in group.counted_runs]
+    rounds = sorted(set.intersection(*map(set, curves))) if curves else []
+    samples = [[curve[number] for curve in curves] for number in rounds]
+    return sweep_picture.Band(
+        label=rankings.format_settings(group.settings) or "all runs",
+        result=_format_cell(group),
+        rounds=rounds,
+        means=[statistics.fmean(sample) for sample in samples],
+        deviations=[statistics.stdev(sample) if len(sample) > 1 else 0.0 for sample in samples],
+    )

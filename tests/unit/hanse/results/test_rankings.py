@@ -1,0 +1,116 @@
+"""Only comparable figures are ranked, and settings are compared by their mean over the seeds."""
+
+import itertools
+
+import pytest
+
+from federation.models.runs import Record
+from federation.models.training_view import Training
+from hanse.results import rankings
+from hanse.simulation import sweep_files
+
+NUMBERS = itertools.count()
+
+
+def run(accuracy, settings, *, code="a", phase="Evaluate", partition=None, **basis) -> Record:
+    report = {
+        "state": "Failed" if accuracy is None else "Completed",
+        "metrics": [{"round": 1, "phase": phase, "values": {"accuracy": accuracy}}],
+        "configuration": {"appDigest": code, "runConfig": settings},
+        "basis": {"data": "rows", "asked": ["kiel", "riga"], "failed": {}} | basis,
+        "partition": partition,
+    }
+    return Record(Training({}), simulation=f"run-{next(NUMBERS)}", report=report)
+
+
+def seeded(seed: str = "seed", **values_by_rate: list) -> list[Record]:
+    return [
+        run(value, {seed: number, "rate": rate})
+        for rate, values in values_by_rate.items()
+        for number, value in enumerate(values)
+    ]
+
+
+@pytest.mark.parametrize("seed", ["seed", "split-seed", "random_state", "spec.strategy.parameters.seed"])
+def test_the_luckiest_run_does_not_win(seed: str) -> None:
+    runs = seeded(seed, lucky=[0.95, 0.5, 0.5], steady=[0.8, 0.7, 0.9])
+    steady, lucky = rankings.rank(runs).groups
+    assert steady.settings == (("rate", "steady"),)
+    assert (steady.mean, steady.deviation) == pytest.approx((0.8, 0.1))
+    assert lucky.document()["runs"] == [record.run for record in runs[:3]]
+    assert rankings.rank(runs, reverse=True).groups == [lucky, steady]
+
+
+def test_settings_with_which_a_seed_fails_come_last() -> None:
+    ranking = rankings.rank(seeded(broken=[None, float("nan")], fragile=[0.99, None], steady=[0.6, 0.6]))
+    assert sweep_files.build_table(ranking) == [
+        ["rate", "accuracy"],
+        ["steady", "0.6000 ± 0.0000 (2)"],
+        ["fragile", "0.9900 (1 of 2)"],
+        ["broken", "no result"],
+    ]
+
+
+def test_without_a_varying_seed_each_run_stands_alone() -> None:
+    assert not rankings.rank(seeded(fast=[0.9], slow=[0.8])).has_seeds
+    assert not rankings.rank(seeded("seedlings", fast=[0.9, 0.8])).has_seeds
+
+
+@pytest.mark.parametrize(
+    ("difference", "reason"),
+    [
+        ({"code": "b"}, "its code differs"),
+        ({"data": "others"}, "its data differ"),
+        ({"phase": "Train"}, "another phase, Train"),
+        ({"phase": "ServerEvaluate"}, "another phase, ServerEvaluate"),
+        ({"asked": ["kiel"]}, "measured without riga"),
+        ({"asked": ["kiel", "oslo"]}, "other edges"),
+        ({"failed": {"riga": "KeyError: age"}}, "riga failed in the measured round (KeyError: age)"),
+    ],
+)
+def test_a_figure_with_another_key_is_left_out_with_the_reason(difference: dict, reason: str) -> None:
+    runs = [run(0.7, {"rate": 1}), run(0.8, {"rate": 2}), run(0.99, {"rate": 3}, **difference)]
+    ranking = rankings.rank(runs)
+    assert ranking.best.runs == (runs[1],)
+    (sentence,) = ranking.describe_left_out()
+    assert sentence.startswith(runs[2].run) and reason in sentence
+    assert ranking.sort_runs(runs[::-1]) == [runs[1], runs[0], runs[2]]
+
+
+def test_a_failed_edge_counts_against_most_runs_but_not_against_all() -> None:
+    failing = [run(0.9, {"rate": rate}, failed={"riga": "No."}) for rate in (1, 2)]
+    assert not rankings.rank(failing).incomparable
+    whole = run(0.5, {"rate": 3})
+    assert rankings.rank([whole, *failing]).best.runs == (whole,)
+
+
+def test_a_repeated_seed_counts_once() -> None:
+    (group,) = rankings.rank([*seeded(one=[0.1, 0.6]), *seeded(one=[0.8])]).groups
+    assert (group.mean, group.seeds) == (pytest.approx(0.7), 2)
+
+
+def test_methods_are_ranked_within_each_partition_whose_parts_differ_by_seed() -> None:
+    means = {(0.1, "=a|b"): 0.5, (0.1, "c"): 0.25, (10, "=a|b"): 0.625, (10, "c"): 0.75}
+    runs = [
+        run(
+            mean + seed / 8,
+            {"method": method, "seed": seed},
+            partition={"alpha": alpha, "seed": seed},
+            data=f"{alpha} {seed}",
+            asked=[f"sampled-{seed}"],
+        )
+        for (alpha, method), mean in means.items()
+        for seed in (-1, 0, 1)
+    ]
+    ranking = rankings.rank(runs)
+    assert ranking.best is None and not ranking.incomparable
+    assert [dict(group.settings)["method"] for group in ranking.winners] == ["=a|b", "c"]
+    assert sweep_files.format_markdown(ranking).splitlines()[:3] == [
+        "| method | partition.alpha=0.1 | partition.alpha=10 |",
+        "| --- | --- | --- |",
+        "| =a\\|b | 0.5000 ± 0.1250 (3) | 0.6250 ± 0.1250 (3) |",
+    ]
+    assert sweep_files.format_csv(ranking).splitlines()[:2] == [
+        "partition.alpha,method,metric,mean,std,seeds",
+        "0.1,'=a|b,accuracy,0.5,0.125,3",
+    ]
