@@ -33,6 +33,7 @@ nav:
       - guide/csv-to-report.md
       - guide/study.md
       - guide/pytorch-app.md
+      - guide/several-gpus.md
       - guide/flower-scripts.md
       - operate/first-hub.md
       - edge/first-approval.md

@@ -448,6 +448,14 @@ spec:
                       minimum: 0
                       type: integer
                       format: int32
+                    processes:
+                      description: processes is the number of ranks on which the ClientApp runs in the client's
+                        pod, as under torchrun. Defaults to 1, which starts no ranks. No default. Range 1 to 64.
+                        Cannot change after creation.
+                      maximum: 64
+                      minimum: 1
+                      type: integer
+                      format: int32
                   type: object
                   default:
                     resources: {}
@@ -1592,6 +1600,11 @@ spec:
                 && (!has(self.spec.client.image) || self.spec.client.image == oldSelf.spec.client.image))
               message: image cannot change after creation; create another FederatedTraining instead
               fieldPath: .spec.client.image
+            - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&
+                oldSelf.spec.retrainPolicy == 'OnChange') || (has(self.spec.client.processes) == has(oldSelf.spec.client.processes)
+                && (!has(self.spec.client.processes) || self.spec.client.processes == oldSelf.spec.client.processes))
+              message: processes cannot change after creation; create another FederatedTraining instead
+              fieldPath: .spec.client.processes
             - rule: (has(oldSelf.status) && has(oldSelf.status.completedAt) && has(oldSelf.spec.retrainPolicy) &&
                 oldSelf.spec.retrainPolicy == 'OnChange') || (has(self.spec.server.image) == has(oldSelf.spec.server.image)
                 && (!has(self.spec.server.image) || self.spec.server.image == oldSelf.spec.server.image))

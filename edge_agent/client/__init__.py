@@ -9,5 +9,7 @@ A message passes through these modules in order:
    that a crash loses none of them.
 5. `link` sends the reply until the aggregator confirms it.
 
+`loading` imports the app. With `spec.client.processes`, `ranks` runs it in other processes.
+
 Start reading in `app`, which connects these parts.
 """

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import argparse
+import os
+import sys
 from pathlib import Path
 
+from edge_agent.client.ranks import app_launchers
 from federation.apps import breakpoints, environment
 from federation.system import allocator, parent_death
 from federation.telemetry import logs
@@ -15,6 +18,9 @@ def main() -> None:
     """Read the configuration and run the client until the training ends or the agent does."""
     parser = argparse.ArgumentParser(prog="python -m edge_agent.client", description=__doc__)
     parser.add_argument("--config", type=Path, required=True, help="the client's configuration (JSON)")
+    parser.add_argument("--several-processes", action="store_true", help="fail if this version has no ranks")
+    if "LOCAL_RANK" in os.environ and not sys.argv[1:]:
+        sys.exit(app_launchers.RELAUNCH_REFUSAL)
     arguments = parser.parse_args()
     environment.activate_or_exit()
     parent_death.hold()

@@ -14,8 +14,6 @@ import os
 import pathlib
 import queue
 import random
-import secrets
-import shutil
 from collections.abc import Callable
 
 from flwr.app import Message
@@ -27,6 +25,7 @@ from edge_agent.client import (
     hangs,
     kept_models,
     link,
+    loading,
     message_handler,
     network,
     results,
@@ -37,12 +36,11 @@ from edge_agent.client import (
     worker,
 )
 from edge_agent.client import config as client_config
-from federation.api import failures, reasons
-from federation.apps import bundle, data_links, environment, tracebacks
-from federation.apps import config as app_config
+from edge_agent.client.ranks import app_launchers, channel, group
+from federation.api import reasons
 from federation.apps import errors as app_errors
 from federation.flower import arrays as flower_arrays
-from federation.flower import host, node_ids, older_clients, randomness, scripts
+from federation.flower import host, older_clients, randomness, scripts
 from federation.flower import messages as flower_messages
 from federation.runtime import gpu_check, interface
 from federation.system import durable, failpoints
@@ -56,20 +54,13 @@ def run(config: client_config.ClientConfig) -> int:
     """Run until the training ends. Return the exit code: 0 after the aggregator's goodbye, 1 for
     a failure.
     """
-    generators = create_randomness(config)
+    generators = loading.create_randomness(config)
     # The gate decides which lines leave. This protects a private training beside a gate of 0.7.0 too.
     output = None if config.promises_privacy else app_output.Lines()
     with generators.installed(), contextlib.ExitStack() as stack:
         if output is not None:
             stack.enter_context(app_output.collected(output, config.state_directory / "app"))
         return _run(config, generators, output)
-
-
-def create_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
-    # The secret is not saved. Equal noise on two different results would reveal their difference.
-    return randomness.Randomness(
-        secrets.token_bytes(randomness.SECRET_BYTES), is_promised=config.promises_privacy
-    )
 
 
 def _run(
@@ -83,7 +74,7 @@ def _run(
         network.wait_until_restricted(closed, config.aggregator_address)
     except network.NotRestricted as error:
         return _write_termination_message(config, reasons.ClusterReason.NETWORK_NOT_RESTRICTED, str(error))
-    prepare_process(config)
+    loading.prepare_process(config)
     logs.adopt("flwr")
     arrivals: queue.Queue[str | link.End] = queue.Queue()
     saved, inbox, process = _create_saved_state(config), message_handler.Inbox(), shutdown.Shutdown()
@@ -109,7 +100,7 @@ def _run(
         log.error("gpu not usable", detail=problem)
         return _refuse(exchange, reasons.ClusterReason.GPU_NOT_USABLE, problem)
     try:
-        client = Client(config, generators, exchange, saved, watchdog, process.interruptible)
+        client = Client(config, generators, exchange, saved, watchdog, process.interruptible, output)
     except StartupError as error:
         if error.reason is not None and error.is_transient:
             return _write_termination_message(config, error.reason, str(error))
@@ -154,30 +145,33 @@ class Client:
         saved: saved_state.SavedState | None,
         watchdog: hangs.Watchdog,
         around_app: Callable[[shutdown.App], shutdown.App] = lambda app: app,
+        output: app_output.Lines | None = None,
     ) -> None:
         """Import the app, change to its directory, and open `saved`.
+
+        output: gets the lines of ranks.
 
         Raises: StartupError.
         """
         try:
-            client_app, run_config = _load(config)
+            client_app, run_config = _load(config, output)
         except (host.AppNotLoadable, app_errors.AppError) as error:
             log.error("client app not loadable", detail=str(error), exc_info=True)
-            frames = failures.app_frames(
-                "\n".join(_locate_app_code(config).traceback(error.__cause__ or error))
-            )
-            location = f" ({frames[-1].location})" if frames else ""
             was_loaded = saved is not None and saved.exists()
             reason = reasons.ClusterReason.APP_NOT_LOADABLE
-            raise StartupError(reason, f"{error}{location}", is_transient=was_loaded) from error
+            raise StartupError(
+                reason, loading.describe_error(config, error), is_transient=was_loaded
+            ) from error
         self._script = client_app if isinstance(client_app, scripts.ClientScript) else None
-        variables = None
+        ranks = client_app if isinstance(client_app, group.RankGroup) else None
+        variables = kept_generators = None
         if self._script is not None and saved is not None:
             variables = script_state.ScriptState(
-                self._script.client, _locate_app_code(config).has_module, config.data_revision
+                self._script.client, loading.locate_app_code(config).has_module, config.data_revision
             )
         try:
-            kept_generators = _open_generators(config, saved, variables) if saved is not None else None
+            if saved is not None and ranks is None:  # the generators of ranks are in the state
+                kept_generators = _open_generators(config, saved, variables)
             state = saved.open() if saved is not None else None
         except saved_state.StateLostError as error:
             log.error("state of the client app lost", detail=str(error))
@@ -186,9 +180,9 @@ class Client:
             log.error("state of the client app not read", detail=str(error))
             cause = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
             raise StartupError(cause, str(error)) from error
-        run_id, node_id = _compute_run_and_node_ids(config)
+        run_id, node_id = loading.compute_run_and_node_ids(config)
         context = host.make_context(run_id, node_id, config.node_config, run_config, state)
-        app: shutdown.App = older_clients.adapted(client_app)
+        app = _adapt(client_app)
         if variables is not None:
             variables.is_incomplete = bool(kept_generators and kept_generators.unrestored)
             app = variables.around(app, exchange.send_log)
@@ -196,7 +190,9 @@ class Client:
             app = kept_models.only_evaluating(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)
         app = watchdog.around(app if models is None else models.around(app))
-        self._worker = worker.Worker(around_app(app), context, _locate_app_code(config))
+        if ranks is None:
+            app = app_launchers.guard(app, loading.locate_directory(config))
+        self._worker = worker.Worker(around_app(app), context, loading.locate_app_code(config))
         self._results = _create_results(config)
         self._handler = message_handler.MessageHandler(
             self._worker,
@@ -204,7 +200,7 @@ class Client:
             send=exchange.send,
             send_log=exchange.send_log,
             generators=kept_generators,
-            adds_noise=lambda: generators.protects,
+            adds_noise=lambda: generators.protects or (ranks is not None and ranks.adds_noise),
             encoding=lambda: exchange.encoding,
             data_revision=config.data_revision,
         )
@@ -236,22 +232,6 @@ def is_large(message: Message) -> bool:
     return flower_messages.array_bytes(message) >= flower_arrays.SPOOL_FROM_BYTES
 
 
-def prepare_process(config: client_config.ClientConfig) -> None:
-    """Make this client the node for which Flower builds messages."""
-    host.prepare_process(*_compute_run_and_node_ids(config), home=config.state_directory / "flwr")
-
-
-def _compute_run_and_node_ids(config: client_config.ClientConfig) -> tuple[int, int]:
-    training = config.training_namespace, config.training_name
-    return node_ids.run_id(*training), node_ids.node_id(*training, config.cluster)
-
-
-def _locate_app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:
-    if config.app_directory is None and config.app_bundle is None:
-        return tracebacks.AppCode(reference=config.client_app or "")
-    return tracebacks.AppCode(config.state_directory / "app")
-
-
 def _create_saved_state(config: client_config.ClientConfig) -> saved_state.SavedState | None:
     if config.state_key_file is None:
         return None
@@ -269,7 +249,7 @@ def _open_generators(
         config.state_directory / "generators",
         config.state_key_file.read_bytes(),
         app_generators.AppGenerators(
-            _locate_app_code(config).has_module, variables.lost if variables else None
+            loading.locate_app_code(config).has_module, variables.lost if variables else None
         ),
         is_unconfirmed=saved.is_unconfirmed,
     )
@@ -290,35 +270,20 @@ def _refuse(exchange: link.ExchangeLink, reason: reasons.ClusterReason, message:
     return 1
 
 
-def _load(config: client_config.ClientConfig) -> tuple[ClientApp, dict[str, app_config.Value]]:
-    """Return the app and its run config. Change to the app's directory, as Flower apps expect."""
-    if config.app_directory is None and config.app_bundle is None:
-        if config.client_app is None:
-            raise app_errors.NoSuchComponent("the assignment names no ClientApp and brings no app bundle")
-        return host.load_client_app(config.client_app, None), dict(config.run_config)
-    # Each client has its own copy, because apps write beside their modules and the unpacked bundle is shared.
-    directory = config.state_directory / "app"
-    if not directory.exists():
-        with durable.replacing(directory) as fresh:
-            if config.app_directory is not None:
-                shutil.copytree(config.app_directory, fresh)
-            else:
-                unpack(config, fresh)
-    environment.link_files(directory)
-    described = app_config.load(directory)
-    run_config = app_config.merge(described.defaults, config.run_config)
-    if described.data_at:
-        data_links.create(directory, described.data_at, config.node_config)
-    os.chdir(directory)
-    context = host.make_context(*_compute_run_and_node_ids(config), config.node_config, run_config)
-    reference = config.client_app or app_config.client_app(described)
-    return host.load_client_app(reference, directory, context), run_config
+def _load(
+    config: client_config.ClientConfig, output: app_output.Lines | None
+) -> tuple[ClientApp | group.RankGroup, loading.RunConfig]:
+    """Return the app, or the ranks that have imported it, and its run config."""
+    reference, run_config = loading.prepare_app(config)
+    if config.processes == 1:
+        return loading.import_app(config, reference, run_config), run_config
+    ranks = group.RankGroup(channel.Setup(config, reference, run_config), output)
+    atexit.register(ranks.finish)
+    return ranks, run_config
 
 
-def unpack(config: client_config.ClientConfig, directory: pathlib.Path) -> None:
-    """Check the app's bundle and unpack it. Raises: AppError."""
-    assert config.app_bundle is not None
-    bundle.unpack(bundle.read_file(config.app_bundle, config.app_digest), directory)
+def _adapt(app: ClientApp | group.RankGroup) -> shutdown.App:
+    return app if isinstance(app, group.RankGroup) else older_clients.adapted(app)
 
 
 def _write_termination_message(

@@ -17,6 +17,9 @@ Scalar = bool | int | float | str
 NOT_RESTORED = "not restored after the restart"
 """The event that `saved_generators` and `script_state` log, and that `hanse simulate` passes on."""
 
+SEVERAL_PROCESSES = "--several-processes"
+"""This option ends a client of an older image, which would ignore `ClientConfig.processes`."""
+
 REPLACED = 75
 """The exit status of a client whose session another client with the same identity took over. The other client
 may be an old one on a node that was cut off. So the agent restarts this client, and does not count it as a
@@ -82,6 +85,8 @@ class ClientConfig(pydantic.BaseModel):
     """Overrides of the app's own config."""
     node_config: dict[str, Scalar] = pydantic.Field(default_factory=dict)
     """What the ClientApp finds in context.node_config."""
+    processes: int = 1
+    """On how many ranks the app runs. With 1, it runs in the client itself."""
     promises_privacy: bool = False
     """Whether the training has spec.privacy.differentialPrivacy."""
 

@@ -116,6 +116,8 @@ class Worker:
         except BaseException as error:  # a user's app may raise anything
             # The reason has Flower's format, because apps and strategies read it.
             return self._report_failure(message, error, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
+        if isinstance(reply, Answer):  # the failure of a rank, with its traceback
+            return reply
         if not isinstance(reply, Message):
             message_type = message.metadata.message_type
             reason = (

@@ -38,7 +38,7 @@ class Request:
     signatures: of the app, unchecked. None for a model that is not at the edge yet: it can only arrive with
         an evaluation, which has them.
     config_maps: the data of the owner's ConfigMaps, by name.
-    client_app, run_config, purpose, creator: as in the assignment. A model server has none of them.
+    client_app, run_config, purpose, creator, processes: as in the assignment. A model server has none.
     predictor: the function that a model server is to call instead of the app's own.
     packages: what the app's lock brings; None if it brings nothing.
     """
@@ -67,6 +67,7 @@ class Request:
     run_config: str = "{}"
     purpose: str = ""
     creator: str = ""
+    processes: int = 1
 
     @property
     def sorted_run_config(self) -> str:
@@ -216,4 +217,5 @@ def read_request(
         run_config=assignment.run_config or "{}",
         purpose=assignment.purpose,
         creator=assignment.creator,
+        processes=assignment.processes,
     )

@@ -121,6 +121,8 @@ def _make_default_release(protection: budget.Protection) -> release.Release:
 def _find_obstacle(request: decision.Request, epsilon: float, clip_norm: float) -> str:
     if request.use is not decision.Use.TRAINING:
         return "so no model service may evaluate on it; ask its owner for another data set"
+    if request.processes > 1:
+        return "so a client cannot run on several ranks; remove spec.client.processes"
     # The gate would refuse the queries of `hanse datasets compare`. This spares starting the copies.
     if request.training == f"compare-{request.dataset}"[:63].rstrip("-"):
         return "so its statistics do not leave; compare the other clusters"

@@ -24,6 +24,7 @@ KEPT_METRICS = 10  # the most entries of status.metrics; the model card has all 
 DEFAULT_MAXIMUM_RESTARTS = 3  # applies to a client, and to the aggregator within one round
 EVALUATION = "Evaluation"  # the strategy that trains nothing
 GIB = 2**30
+MAXIMUM_PROCESSES = 64
 ENVIRONMENT_PREFIX_PATTERN = r"^[A-Za-z_][A-Za-z0-9_]*$"
 TRACKER_PATTERN = r"^https?://[^\s/?#@]+(/[^\s?#@]*)?$"
 meta.PATTERN_WORDS[TRACKER_PATTERN] = "a URL without a password, such as https://mlflow.example"
@@ -391,6 +392,14 @@ class Client(ApiModel):
             Change.NEXT_START,
         ),
     ] = DEFAULT_MAXIMUM_RESTARTS
+    processes: Annotated[
+        Annotated[int, Field(ge=1, le=MAXIMUM_PROCESSES)] | None,
+        Doc(
+            "is the number of ranks on which the ClientApp runs in the client's pod, as under torchrun. "
+            "Defaults to 1, which starts no ranks.",
+            Change.NEVER,
+        ),
+    ] = None
 
 
 class EnvironmentObject(ApiModel):

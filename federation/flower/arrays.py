@@ -107,6 +107,13 @@ class SpoolFile:
         opened.writable = to_write
         return opened
 
+    @classmethod
+    def adopt(cls, descriptor: int) -> SpoolFile:
+        """Take over an open file, and close it with its last user."""
+        adopted = cls.__new__(cls)
+        adopted._take(descriptor)
+        return adopted
+
     @property
     def size(self) -> int:
         """How many bytes are allocated."""

@@ -58,6 +58,12 @@ def _check_statement(name: str, text: str) -> str | None:
     return None
 
 
+def _check_processes(name: str, count: object) -> str | None:
+    if isinstance(count, int) and 1 <= count <= training_api.MAXIMUM_PROCESSES:
+        return None
+    return f"its number of {name} is not from 1 to {training_api.MAXIMUM_PROCESSES}"
+
+
 def _check_model(name: str, model: EvaluatedModel | None) -> str | None:
     if model is None:
         return None
@@ -206,6 +212,14 @@ class Assignment:
             Harmless("It only limits how long the saved state of a client on hold is kept."),
         ),
     ] = False
+    processes: Annotated[
+        int,
+        Declaration(
+            _check_processes,
+            OnChange.REPLACE_CLIENT,
+            Harmless("The ranks run the same app within the client's limits, and send one reply."),
+        ),
+    ] = 1
 
     @property
     def has_gpu(self) -> bool:

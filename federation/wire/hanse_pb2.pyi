@@ -125,7 +125,7 @@ class AgentMessage(_message.Message):
     def __init__(self, hello: _Optional[_Union[AgentHello, _Mapping]] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ..., assignment: _Optional[_Union[AssignmentStatus, _Mapping]] = ..., heartbeat: _Optional[_Union[Heartbeat, _Mapping]] = ..., log: _Optional[_Union[LogLines, _Mapping]] = ..., leaving: _Optional[_Union[Leaving, _Mapping]] = ..., serving: _Optional[_Union[ServingStatus, _Mapping]] = ..., bundle: _Optional[_Union[TrustBundle, _Mapping]] = ..., evicted: _Optional[_Union[Evicted, _Mapping]] = ...) -> None: ...
 
 class AgentHello(_message.Message):
-    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor", "python", "runs_scripts", "chooses_scripts", "instance", "is_duplicate", "keeps_failed_trainings", "datasets")
+    __slots__ = ("protocol", "agent_version", "serves_models", "masks_updates", "returns_when_told", "verifies_aggregators", "installs_packages", "bundle_sha256", "processor", "python", "runs_scripts", "chooses_scripts", "instance", "is_duplicate", "keeps_failed_trainings", "runs_ranks", "datasets")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     AGENT_VERSION_FIELD_NUMBER: _ClassVar[int]
     SERVES_MODELS_FIELD_NUMBER: _ClassVar[int]
@@ -141,6 +141,7 @@ class AgentHello(_message.Message):
     INSTANCE_FIELD_NUMBER: _ClassVar[int]
     IS_DUPLICATE_FIELD_NUMBER: _ClassVar[int]
     KEEPS_FAILED_TRAININGS_FIELD_NUMBER: _ClassVar[int]
+    RUNS_RANKS_FIELD_NUMBER: _ClassVar[int]
     DATASETS_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     agent_version: str
@@ -157,8 +158,9 @@ class AgentHello(_message.Message):
     instance: str
     is_duplicate: bool
     keeps_failed_trainings: bool
+    runs_ranks: bool
     datasets: OfferedDatasets
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ..., python: _Optional[str] = ..., runs_scripts: _Optional[bool] = ..., chooses_scripts: _Optional[bool] = ..., instance: _Optional[str] = ..., is_duplicate: _Optional[bool] = ..., keeps_failed_trainings: _Optional[bool] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ...) -> None: ...
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., agent_version: _Optional[str] = ..., serves_models: _Optional[bool] = ..., masks_updates: _Optional[bool] = ..., returns_when_told: _Optional[bool] = ..., verifies_aggregators: _Optional[bool] = ..., installs_packages: _Optional[bool] = ..., bundle_sha256: _Optional[str] = ..., processor: _Optional[str] = ..., python: _Optional[str] = ..., runs_scripts: _Optional[bool] = ..., chooses_scripts: _Optional[bool] = ..., instance: _Optional[str] = ..., is_duplicate: _Optional[bool] = ..., keeps_failed_trainings: _Optional[bool] = ..., runs_ranks: _Optional[bool] = ..., datasets: _Optional[_Union[OfferedDatasets, _Mapping]] = ...) -> None: ...
 
 class OfferedDatasets(_message.Message):
     __slots__ = ("datasets",)
@@ -294,7 +296,7 @@ class Assignments(_message.Message):
     def __init__(self, assignments: _Optional[_Iterable[_Union[Assignment, _Mapping]]] = ...) -> None: ...
 
 class Assignment(_message.Message):
-    __slots__ = ("uid", "namespace", "name", "dataset", "app_digest", "app", "aggregator_address", "aggregator_server_name", "run_config_json", "image", "strategy", "rounds", "resource_limits", "resource_requests", "privacy_json", "maximum_restarts", "same_address", "resting", "generation", "evaluates", "signatures", "confidential", "packages", "purpose", "creator", "failed")
+    __slots__ = ("uid", "namespace", "name", "dataset", "app_digest", "app", "aggregator_address", "aggregator_server_name", "run_config_json", "image", "strategy", "rounds", "resource_limits", "resource_requests", "privacy_json", "maximum_restarts", "same_address", "resting", "generation", "evaluates", "signatures", "confidential", "packages", "purpose", "creator", "failed", "processes")
     class ResourceLimitsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -335,6 +337,7 @@ class Assignment(_message.Message):
     PURPOSE_FIELD_NUMBER: _ClassVar[int]
     CREATOR_FIELD_NUMBER: _ClassVar[int]
     FAILED_FIELD_NUMBER: _ClassVar[int]
+    PROCESSES_FIELD_NUMBER: _ClassVar[int]
     uid: str
     namespace: str
     name: str
@@ -361,7 +364,8 @@ class Assignment(_message.Message):
     purpose: str
     creator: str
     failed: bool
-    def __init__(self, uid: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., app: _Optional[_Union[AppSource, _Mapping]] = ..., aggregator_address: _Optional[str] = ..., aggregator_server_name: _Optional[str] = ..., run_config_json: _Optional[str] = ..., image: _Optional[str] = ..., strategy: _Optional[str] = ..., rounds: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., privacy_json: _Optional[str] = ..., maximum_restarts: _Optional[int] = ..., same_address: _Optional[bool] = ..., resting: _Optional[bool] = ..., generation: _Optional[int] = ..., evaluates: _Optional[_Union[EvaluatedModel, _Mapping]] = ..., signatures: _Optional[_Iterable[str]] = ..., confidential: _Optional[bool] = ..., packages: _Optional[_Union[LockSummary, _Mapping]] = ..., purpose: _Optional[str] = ..., creator: _Optional[str] = ..., failed: _Optional[bool] = ...) -> None: ...
+    processes: int
+    def __init__(self, uid: _Optional[str] = ..., namespace: _Optional[str] = ..., name: _Optional[str] = ..., dataset: _Optional[str] = ..., app_digest: _Optional[str] = ..., app: _Optional[_Union[AppSource, _Mapping]] = ..., aggregator_address: _Optional[str] = ..., aggregator_server_name: _Optional[str] = ..., run_config_json: _Optional[str] = ..., image: _Optional[str] = ..., strategy: _Optional[str] = ..., rounds: _Optional[int] = ..., resource_limits: _Optional[_Mapping[str, str]] = ..., resource_requests: _Optional[_Mapping[str, str]] = ..., privacy_json: _Optional[str] = ..., maximum_restarts: _Optional[int] = ..., same_address: _Optional[bool] = ..., resting: _Optional[bool] = ..., generation: _Optional[int] = ..., evaluates: _Optional[_Union[EvaluatedModel, _Mapping]] = ..., signatures: _Optional[_Iterable[str]] = ..., confidential: _Optional[bool] = ..., packages: _Optional[_Union[LockSummary, _Mapping]] = ..., purpose: _Optional[str] = ..., creator: _Optional[str] = ..., failed: _Optional[bool] = ..., processes: _Optional[int] = ...) -> None: ...
 
 class LockSummary(_message.Message):
     __slots__ = ("names", "size_bytes")

@@ -41,6 +41,7 @@ IN_A_MANIFEST = {
     "image": "registry.example/app:2",
     "resources": {"requests": {"cpu": "3"}},
     "maximumRestarts": 17,
+    "processes": 2,
 }
 
 
@@ -101,6 +102,8 @@ def test_a_field_for_the_next_start_leaves_a_running_client_alone(name: str) -> 
 
 def another(name: str, value: Any) -> Any:
     special = {"run_config": '{"a": 1}', "privacy": '{"differentialPrivacy": {}}', "client_app": "a:b"}
+    if name == "processes":
+        return 2
     if name in special:
         return special[name]
     if isinstance(value, str):
@@ -152,7 +155,7 @@ def test_zero_and_false_do_not_become_the_default_on_the_wire() -> None:
     zeros = {
         field.name: type(field.default)()
         for field in dataclasses.fields(assignments.Assignment)
-        if isinstance(field.default, int | float)
+        if isinstance(field.default, int | float) and field.name != "processes"  # its minimum is 1
     }
     sent = dataclasses.replace(client_pods.ASSIGNMENT, **zeros)
     assert assignments.from_wire(assignments.to_wire(sent)) == sent, "make the field optional in hanse.proto"

@@ -81,6 +81,8 @@ class Sizes:
     """Lower bounds for any reply that counts; 0 if a reply may have any size."""
     widened_bytes: int = 0
     """How much of `model_bytes` is due to arrays that have become float64."""
+    client_processes: int = 1
+    """The client and its ranks."""
     is_fedopt: bool = False
     has_finished_round: bool = False
     """A finished round has shown that the model and its replies get through."""
@@ -171,7 +173,7 @@ def _forecast_growth(sizes: Sizes) -> Iterator[Finding]:
 
 def _check_resources(sizes: Sizes, limits: Limits) -> Iterator[Finding]:
     server_bytes = PROCESS_BYTES + _scale_model(sizes, AGGREGATOR_MODELS, FEDOPT_MODELS)
-    client_bytes = PROCESS_BYTES + int(CLIENT_MODELS * sizes.model_bytes)
+    client_bytes = sizes.client_processes * (PROCESS_BYTES + int(CLIENT_MODELS * sizes.model_bytes))
     work_bytes = WORK_MODELS * sizes.model_bytes + _forecast_files(sizes)
     scratch, of_server = "The aggregator's scratch space", "spec.server.resources.limits"
     for resource, needed_bytes, field, limit in (

@@ -49,6 +49,8 @@ class SizeMonitor:
         self._replies_match_model = (
             spec.update_checks.structure is training.Structure.AS_SENT and not spec.masks_updates
         )
+        ranks = spec.client.processes or 1
+        self._client_processes = 1 if ranks == 1 else 1 + ranks
         self.journal_state = checks.JournalState(obstacle=_NO_STRATEGY)
         """Compaction sets it."""
         self._strategy: type = object
@@ -120,6 +122,7 @@ class SizeMonitor:
             smallest_update_bytes=values,
             smallest_message_bytes=codec.PREAMBLE_BYTES + value_bytes * values,
             widened_bytes=self._count_widened_bytes(model),
+            client_processes=self._client_processes,
             is_fedopt=issubclass(self._strategy, _FEDOPT),
             has_finished_round=number > 1,
             journal=self.journal_state,

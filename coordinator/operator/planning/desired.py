@@ -307,6 +307,7 @@ def build_assignment(training: snapshot.Training) -> assignments.Assignment:
         limits=spec.client.resources.limits,
         requests=spec.client.resources.requests,
         maximum_restarts=spec.client.maximum_restarts,
+        processes=spec.client.processes or 1,
         generation=training.generation,
         evaluates=training.evaluates,
         packages=app.packages,

@@ -136,6 +136,7 @@ def check_agent_capabilities(training: snapshot.Training, cluster: snapshot.Clus
         (Capability.PACKAGES, brings_packages, Reason.AGENT_TOO_OLD),
         (Capability.SCRIPTS, is_like_script, Reason.AGENT_TOO_OLD),
         (Capability.SCRIPT_CHOICE, chooses_scripts, Reason.AGENT_TOO_OLD),
+        (Capability.RANKS, (training.spec.client.processes or 1) > 1, Reason.AGENT_TOO_OLD),
     ):
         if is_needed and capability in cluster.lacks:
             return Finding(State.EXCLUDED, reason, capability.sentence)

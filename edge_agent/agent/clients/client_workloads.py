@@ -241,7 +241,7 @@ def build_process(
     return interface.Workload(
         name=make_name(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
-        argv=(python, "-P", "-m", "edge_agent.client", "--config", str(directory / CONFIG_NAME)),
+        argv=(python, "-P", "-m", "edge_agent.client", *_list_options(assignment, directory)),
         directory=directory,
         environment={"PYTHONUNBUFFERED": "1"},
         files={
@@ -300,7 +300,7 @@ def build_pod(
         # -P: import modules from the installation, not from the working directory
         argv=(
             *("python3", "-P", "-m", "edge_agent.client"),
-            *("--config", str(CONFIG_DIRECTORY / CONFIG_NAME)),
+            *_list_options(assignment, CONFIG_DIRECTORY),
         ),
         directory=CONFIG_DIRECTORY,
         environment={
@@ -346,6 +346,11 @@ def build_pod(
     )
 
 
+def _list_options(assignment: assignments.Checked, directory: pathlib.PurePath) -> list[str]:
+    options = [config.SEVERAL_PROCESSES] if assignment.processes > 1 else []
+    return [*options, "--config", str(directory / CONFIG_NAME)]
+
+
 def _locate_results(assignment: assignments.Checked) -> str:
     """Return the client's directory within the owner's results.
 
@@ -379,6 +384,7 @@ def _build_config(assignment: assignments.Checked, **fields: Any) -> config.Clie
         training_name=assignment.name,
         training_uid=assignment.uid,
         client_app=assignment.client_app,
+        processes=assignment.processes,
         only_evaluates=assignment.evaluates is not None,
         run_config=json.loads(assignment.run_config),
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,

@@ -44,6 +44,8 @@ class Federation:
         self._plan, self._scratch, spec = plan, scratch, plan.training.spec
         if plan.app_directory is None:
             raise SimulationError("this needs an app's directory")
+        if (spec.client.processes or 1) > 1:
+            raise SimulationError("private datasets need a training without spec.client.processes")
         self._packed, directory = bundle.pack(plan.app_directory), scratch / "app"
         signed = {"signatures": spec.signatures or ()}
         signature_files.attach(signed, signature_files.of_app(plan.app_directory), self._packed.digest)

@@ -11,6 +11,7 @@ from pathlib import Path
 from federation.api.policy import EdgePolicy
 from federation.api.text import untrusted_text
 from federation.api.training import FederatedTraining
+from hanse.session.errors import SimulationError
 from hanse.simulation.local import scenario
 
 MOST_UNPOOLED = 16
@@ -81,6 +82,12 @@ def arrange(
     An edge of a drill stays separate, so that only it dies. So does one with private data, whose gate
     replies at a fixed time.
     """
+    if (training.spec.client.processes or 1) > 1:
+        if wants_pool:
+            raise SimulationError(
+                "clients with spec.client.processes cannot share a process; leave out --pool"
+            )
+        wants_pool = False
     is_pooling = len(edges) > MOST_UNPOOLED if wants_pool is None else wants_pool
     separate, pooled = list[scenario.Edge](), list[scenario.Edge]()
     for edge in edges:

@@ -14,7 +14,7 @@ import pathlib
 import sys
 from collections.abc import Iterator, Mapping
 
-from edge_agent.client import app, config
+from edge_agent.client import config, loading
 from hanse.simulation.pool import app_modules, edge_logs, exit_handlers, random_state
 
 
@@ -35,14 +35,14 @@ class ProcessState:
         self._is_entered = False
         self._random_state = random_state.RandomState()
         self._streams = sys.stdout, sys.stderr
-        self.generators = app.create_randomness(settings)
+        self.generators = loading.create_randomness(settings)
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
         """Give the process this client's output, directory, generators and variables. Raises: OSError."""
         with _output_to(self._log), contextlib.chdir(self._directory), self.generators.in_force():
             _set_environment(self._environment)
-            app.prepare_process(self._settings)
+            loading.prepare_process(self._settings)
             self.modules.enter()
             self._random_state.enter()
             self._is_entered = True

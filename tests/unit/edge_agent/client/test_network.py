@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from edge_agent.agent.clients import client_workloads
-from edge_agent.client import app, network, network_check
+from edge_agent.client import app, loading, network, network_check
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import release
@@ -240,7 +240,7 @@ def test_an_app_that_comes_in_parts_is_joined_and_unpacked(tmp_path: pathlib.Pat
     for number, start in enumerate(range(0, len(data), 100)):
         (parts / f"part-{number:04}").write_bytes(data[start : start + 100])
     config = configuration(tmp_path, app_bundle=parts, app_digest=bundle.digest(data))
-    app.unpack(config, tmp_path / "state" / "app")
+    loading.unpack(config, tmp_path / "state" / "app")
     assert (tmp_path / "state" / "app" / "client.py").read_text().startswith("app = None")
 
 
@@ -251,5 +251,5 @@ def test_an_app_with_another_digest_is_refused(tmp_path: pathlib.Path) -> None:
     (parts / "part-0000").write_bytes(packed(tmp_path) + b"x")
     config = configuration(tmp_path, app_bundle=parts, app_digest="sha256:" + "0" * 64)
     with pytest.raises(errors.InvalidBundle, match=r"has the digest sha256:.*, want sha256:0"):
-        app.unpack(config, tmp_path / "app")
+        loading.unpack(config, tmp_path / "app")
     assert not (tmp_path / "app").exists()

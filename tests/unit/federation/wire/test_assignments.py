@@ -33,6 +33,7 @@ ASSIGNMENT = assignments.Assignment(
     purpose="Risk study",
     creator="ada",
     failed=True,
+    processes=2,
     packages=app_packages.Summary(("numpy",), 1000),
 )
 

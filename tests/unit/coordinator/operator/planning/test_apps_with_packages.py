@@ -32,6 +32,16 @@ def test_an_edge_that_would_ignore_scripts_or_the_path_of_the_data_is_told_to_up
     assert selection.select(scene.snap(older))[0].assigned
 
 
+def test_an_edge_that_would_start_no_ranks_is_told_to_upgrade() -> None:
+    older = scene.cluster("old", lacks=frozenset({Capability.RANKS}))
+    (membership,) = selection.select(
+        scene.snap(older, training=scene.training(1, spec={"client": {"processes": 2}}))
+    )
+    assert (membership.reason, membership.assigned) == ("AgentTooOld", False)
+    assert "spec.client.processes" in membership.message
+    assert selection.select(scene.snap(older))[0].assigned
+
+
 def test_a_restarted_agent_still_knows_the_packages() -> None:
     received = assignments.from_wire(assignments.to_wire(desired.build_assignment(TRAINING)))
     assert assignments.from_text(assignments.to_text("hub", received))[1].packages == PACKAGES

@@ -1,0 +1,93 @@
+"""Prepares a process for a ClientApp, and imports the app. A client and its ranks do this in the same way."""
+
+from __future__ import annotations
+
+import os
+import pathlib
+import secrets
+import shutil
+
+from flwr.clientapp import ClientApp
+
+from edge_agent.client import config as client_config
+from federation.api import failures
+from federation.apps import bundle, data_links, environment, tracebacks
+from federation.apps import config as app_config
+from federation.apps import errors as app_errors
+from federation.flower import host, node_ids, randomness
+from federation.system import durable
+
+RunConfig = dict[str, app_config.Value]
+
+
+def create_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
+    # The secret is not saved. Equal noise on two different results would reveal their difference.
+    return randomness.Randomness(
+        secrets.token_bytes(randomness.SECRET_BYTES), is_promised=config.promises_privacy
+    )
+
+
+def prepare_process(config: client_config.ClientConfig) -> None:
+    """Make this client the node for which Flower builds messages."""
+    host.prepare_process(*compute_run_and_node_ids(config), home=config.state_directory / "flwr")
+
+
+def compute_run_and_node_ids(config: client_config.ClientConfig) -> tuple[int, int]:
+    training = config.training_namespace, config.training_name
+    return node_ids.run_id(*training), node_ids.node_id(*training, config.cluster)
+
+
+def locate_directory(config: client_config.ClientConfig) -> pathlib.Path | None:
+    """Return the client's copy of the app; None if the app is installed."""
+    is_installed = config.app_directory is None and config.app_bundle is None
+    return None if is_installed else config.state_directory / "app"
+
+
+def locate_app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:
+    if (directory := locate_directory(config)) is None:
+        return tracebacks.AppCode(reference=config.client_app or "")
+    return tracebacks.AppCode(directory)
+
+
+def prepare_app(config: client_config.ClientConfig) -> tuple[str, RunConfig]:
+    """Return the app's reference and its run config. Change to its directory, as Flower apps expect.
+
+    Raises: AppError.
+    """
+    directory = locate_directory(config)
+    if directory is None:
+        if config.client_app is None:
+            raise app_errors.NoSuchComponent("the assignment names no ClientApp and brings no app bundle")
+        return config.client_app, dict(config.run_config)
+    # Each client has its own copy, because apps write beside their modules and the unpacked bundle is shared.
+    if not directory.exists():
+        with durable.replacing(directory) as fresh:
+            if config.app_directory is not None:
+                shutil.copytree(config.app_directory, fresh)
+            else:
+                unpack(config, fresh)
+    environment.link_files(directory)
+    described = app_config.load(directory)
+    run_config = app_config.merge(described.defaults, config.run_config)
+    if described.data_at:
+        data_links.create(directory, described.data_at, config.node_config)
+    os.chdir(directory)
+    return config.client_app or app_config.client_app(described), run_config
+
+
+def import_app(config: client_config.ClientConfig, reference: str, run_config: RunConfig) -> ClientApp:
+    """Import the app of `prepare_app`. Raises: AppNotLoadable, AppError."""
+    context = host.make_context(*compute_run_and_node_ids(config), config.node_config, run_config)
+    return host.load_client_app(reference, locate_directory(config), context)
+
+
+def describe_error(config: client_config.ClientConfig, error: Exception) -> str:
+    """Return why an app cannot be loaded, with the place in its code."""
+    frames = failures.app_frames("\n".join(locate_app_code(config).traceback(error.__cause__ or error)))
+    return f"{error} ({frames[-1].location})" if frames else str(error)
+
+
+def unpack(config: client_config.ClientConfig, directory: pathlib.Path) -> None:
+    """Check the app's bundle and unpack it. Raises: AppError."""
+    assert config.app_bundle is not None
+    bundle.unpack(bundle.read_file(config.app_bundle, config.app_digest), directory)
