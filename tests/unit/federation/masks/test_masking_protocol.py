@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import hashlib
 import io
 import itertools
 import random
@@ -312,3 +313,130 @@ def test_values_on_different_scales_do_not_unmask_each_other() -> None:
     scales = [grid.scale(FLOAT32, (1,)), grid.added_scale(), *map(grid.sum_scale, (FLOAT32, np.dtype("i8")))]
     streams = {ring.Masker(masks, "a", "x", (1,), scale).apply(np.zeros(1, "u8")).item() for scale in scales}
     assert len(streams) == len(scales)
+
+
+def test_fewer_shares_than_the_threshold_do_not_give_the_secret() -> None:
+    secret = keys.derive("a secret")
+    shares = shamir.split(secret, 4, range(6), keys.derive("randomness"))
+    for count in range(1, 7):
+        for holders in itertools.combinations(shares, count):
+            assert (shamir.combine({holder: shares[holder] for holder in holders}) == secret) == (count >= 4)
+
+
+def test_a_need_for_noise_that_has_grown_is_added_to_the_members_share() -> None:
+    shared = rules.SharedNoise(messages.Noise(step=1, sigma=5), sigma=3.5, round_digest=b"")
+    assert [shared.own_sigma(needed) for needed in (4, 5, 13)] == [3.5, 3.5, 12.5]
+
+
+@pytest.mark.parametrize("steps", [(), (0.5, 0.5), (0.5, 1.5, 2.5)])
+def test_noise_is_shared_only_if_all_offer_it_on_one_grid(steps: tuple[float, ...]) -> None:
+    hub = MaskedRound(3)
+    hub.invite(range(3), noise={at: messages.Noise(step=step, sigma=9) for at, step in enumerate(steps)})
+    assert [hub.round.shared_noise(index) for index in range(3)] == [None] * 3
+    assert [rules.noise_share(offer) for offer in hub.round.view.offers] == [
+        27 if index < len(steps) else 0 for index in range(3)
+    ]
+
+
+def test_partners_are_the_neighbours_on_a_circle_and_choose_each_other() -> None:
+    hub = MaskedRound(20)
+    hub.gates[10].known_members = 9
+    hub.invite(range(20))
+    assert hub.round.partners[0] == {*range(1, 7), *range(14, 20)}
+    assert hub.round.partners[10] == set(range(2, 19)) - {10}
+    assert 10 in hub.round.partners[2]
+
+
+def test_a_partner_whose_holders_may_overlap_only_in_strangers_is_no_cover() -> None:
+    hub = MaskedRound(7, known={0: [1, 2, 3], 1: [0, 2, 3, 4]})
+    hub.invite(range(7))
+    assert (hub.round.covers(0), hub.round.covers(1)) == ({1}, {0, 2, 3, 4})
+
+
+@pytest.mark.parametrize("change", [{"known_members": 4}, {"known_keys": ()}])
+def test_an_owners_stricter_rule_ends_the_current_round(change: dict) -> None:
+    hub = MaskedRound(4)
+    hub.invite(range(4))
+    with pytest.raises(StepRefusedError, match="owner has changed"):
+        dataclasses.replace(hub.gates[0], **change).accept(hub.round.view, QUESTION)
+
+
+def test_the_masks_of_a_new_round_do_not_serve_an_earlier_update() -> None:
+    hub = trained(3)
+    earlier = hub.round
+    hub.invite(range(3), "a-2")
+    with pytest.raises(StepRefusedError, match="current round"):
+        hub.gate(0).masks(earlier)
+    with pytest.raises(StepRefusedError, match="current round"):
+        hub.gate(0).use_masks(earlier, b"update")
+    with pytest.raises(StepRefusedError, match="not invited"):
+        MaskedRound(3).gate(0).masks(earlier)
+
+
+def test_forged_repeated_and_unlisted_offers_are_refused() -> None:
+    hub = MaskedRound(3)
+    hub.invite(range(3))
+    first, second, third = hub.round.view.offers
+    forged, unlisted = (third.model_copy(update=it) for it in ({"mask_key": first.mask_key}, {"member": 3}))
+    for last in (forged, second, unlisted):
+        with pytest.raises(StepRefusedError, match="not signed for this round"):
+            hub.gate(0).accept(messages.View(offers=(first, second, last)), QUESTION)
+
+
+def test_a_member_that_was_not_invited_holds_no_share_and_cannot_sign() -> None:
+    hub = MaskedRound(4)
+    hub.invitation = hub.invitation.model_copy(update={"invited": (0, 1, 2)})
+    hub.invite(range(3))
+    hub.train(range(3))
+    assert set(hub.offered[0].sealed) == {0, 1, 2}
+    hub.receipts[3] = hub.gate(3).receipt(hub.round)
+    with pytest.raises(StepRefusedError, match="signed something else"):
+        hub.confirm(range(4), [0])
+
+
+def test_labels_have_a_form_and_their_series_are_bounded() -> None:
+    hub = MaskedRound(3)
+    with pytest.raises(StepRefusedError, match="no valid label"):
+        hub.invite([0], "a")
+    numbers = {str(series): 1 for series in range(1000)}
+    hub.gates[0].memory = hub.gates[0].memory.model_copy(update={"numbers": numbers})
+    hub.invite([0], "a-0")
+    with pytest.raises(StepRefusedError, match="no valid label"):
+        hub.invite([0], "b-0")
+
+
+def test_other_holders_make_up_for_a_damaged_and_a_missing_share() -> None:
+    hub = trained(5)
+    hub.offered[0].sealed[0] = hub.offered[0].sealed[1]
+    del hub.offered[1].sealed[0]
+    signatures = hub.confirm(range(5), range(5))
+    shares = {holder: hub.reveal(range(5), signatures, holder) for holder in range(5)}
+    assert set(shares[0].shares) == {2, 3, 4}
+    assert np.array_equal(hub.total(range(5), shares), sum(hub.steps.values()))
+
+
+def test_shares_of_the_wrong_secret_unmask_nothing() -> None:
+    def collect(arrived: range) -> dict[int, messages.Shares]:
+        hub = trained(4)
+        signatures = hub.confirm(arrived, range(4))
+        return {holder: hub.reveal(arrived, signatures, holder) for holder in range(4)}
+
+    for arrived, revealed_for in ((range(3), range(4)), (range(4), range(3))):
+        with pytest.raises(StepRefusedError, match="too few valid shares"):
+            trained(4).total(arrived, collect(revealed_for))
+
+
+def test_a_share_from_a_member_that_is_no_holder_is_ignored() -> None:
+    hub = trained(4)
+    signatures = hub.confirm(range(4), range(4))
+    shares = {holder: hub.reveal(range(4), signatures, holder) for holder in range(4)}
+    assert np.array_equal(hub.total(range(4), {9: shares[0], **shares}), sum(hub.steps.values()))
+
+
+def test_a_gate_answers_with_the_bytes_of_earlier_releases() -> None:
+    """Gates of different releases meet in one round, and a gate may be upgraded within one."""
+    hub = MaskedRound(3)
+    hub.invite(range(3))
+    hub.gate(0).use_masks(hub.round, b"update")
+    answer = hub.offered[0].sealed[1] + hub.gate(0).memory.round.masked
+    assert hashlib.sha256(answer).hexdigest()[:16] == "6b8d003c553ec208"  # computed with 0.7.0
