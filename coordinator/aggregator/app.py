@@ -431,7 +431,8 @@ class Aggregator:
             log.info("server app starts")
             context = host.make_context(self._run_id, host.SERVER_NODE_ID, self._node_config, run_config)
             self._observer.context = context
-            self._noise.randomness.seed(self._run_id, noise_sources.find(self._list_server_sources()))
+            seed = self._noise.choose_public_seed(self._run_id, run_config)
+            self._noise.randomness.seed(seed, noise_sources.find(self._list_server_sources()))
             failpoints.reach("aggregator.app-starts")
             self._call_app(app, context)
             failpoints.reach("aggregator.app-ended")
@@ -515,11 +516,12 @@ class Aggregator:
             installed = self._config.installed_app
             reference, run_config = (installed.server_app if installed else None), overrides
         os.chdir(directory)
+        seed = self._noise.choose_public_seed(self._run_id, run_config)
         if reference is not None and (spec.strategy is None or not spec.strategy.replaces_server_app):
             self._total = None
             if isinstance(rounds := run_config.get("num-server-rounds"), int):
                 self._progress.set_total(rounds)
-            self._noise.randomness.seed_import(self._run_id, noise_sources.find(self._list_server_sources()))
+            self._noise.randomness.seed_import(seed, noise_sources.find(self._list_server_sources()))
             return host.load_server_app(reference, directory if self._config.app_bundle else None), run_config
         if spec.strategy is None or self._total is None:
             raise app_errors.NoSuchComponent(
@@ -529,7 +531,7 @@ class Aggregator:
         strategy_spec = loading.StrategySpec(
             spec.strategy.name, self._total.rounds, dict(spec.strategy.parameters)
         )
-        self._noise.randomness.seed_import(self._run_id, None)
+        self._noise.randomness.seed_import(seed, None)
         app = loading.from_strategy(
             strategy_spec,
             has_first_model=spec.model.first is not None,

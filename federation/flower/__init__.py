@@ -3,6 +3,7 @@
 - `messages`, `arrays`: convert Flower messages to the wire format and back.
 - `host`: runs a ServerApp or ClientApp in this process.
 - `scripts`: makes both of scripts that call `start_server`, `start_client` or `start_simulation`.
+- `script_seeds`: lets all copies of such a script draw alike.
 - `older_clients`: lets a NumPyClient answer today's strategies.
 - `randomness`, `noise_sources`: keep privacy noise secret.
 - `watch`: reports a strategy's results to an observer.

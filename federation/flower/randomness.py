@@ -66,6 +66,17 @@ _TORCH_WORDS: Final = slice(24, 24 + 8 * _WORDS)
 _installed: list[Randomness] = []
 
 
+def compute_public_seed(run_id: int, run_config: Mapping[str, object]) -> int:
+    """Return the seed of a run's global generators. It differs for each `seed` in the run config.
+
+    The seed 0 is the default of many apps, and gives the same numbers as a run without a seed.
+    """
+    seed = run_config.get("seed")
+    if not seed:
+        return run_id
+    return int.from_bytes(hashlib.sha256(f"{run_id} {seed}".encode()).digest()[:7])
+
+
 class Randomness:
     """The global random generators of one app. Thread-safe."""
 
@@ -87,7 +98,7 @@ class Randomness:
     def installed(self) -> Iterator[None]:
         """Watch for Flower's protections. Enter before the app is imported, which may create a strategy."""
         with watching(), self.in_force(), import_hooks.after_import("torch", self._seed_late_torch):
-            _forget_numpy_seed()
+            forget_numpy_seed()
             yield
 
     @contextlib.contextmanager
@@ -108,7 +119,7 @@ class Randomness:
         self._public_seed = public_seed ^ 1
         self._own_noise = own_noise and dataclasses.replace(own_noise, uses_python=True)
         host.seed(self._public_seed)
-        _forget_numpy_seed()
+        forget_numpy_seed()
         if self.protects or own_noise is not None:
             self._apply([b"import"])
 
@@ -126,7 +137,7 @@ class Randomness:
         """Seed the generators of a loaded ServerApp, so that it draws the same numbers after a restart."""
         self._public_seed, self._own_noise = public_seed, own_noise
         host.seed(public_seed)
-        _forget_numpy_seed()
+        forget_numpy_seed()
         if own_noise is not None:
             log.info("app may add noise, so its random numbers differ between runs", detail=own_noise.place)
         if self.protects:
@@ -228,7 +239,7 @@ def _announcing(function: Callable[..., Any]) -> Callable[..., Any]:
     return announcing
 
 
-def _forget_numpy_seed() -> None:
+def forget_numpy_seed() -> None:
     """Keep numpy's state in a new bit generator, on which a later numpy.random.seed shows."""
     if isinstance(previous := mtrand.get_bit_generator(), np.random.MT19937):
         bits = np.random.MT19937()

@@ -11,6 +11,7 @@ from typing import Any
 from federation.api import sentences
 from federation.apps import bundle, config, errors
 from federation.apps import scripts as app_scripts
+from federation.flower import noise_sources
 from hanse.apps.importer import entry_points, pitfalls, sources
 
 _WITH_STATE = {"catboost", "jax", "keras", "lightgbm", "mlx", "sklearn", "tensorflow", "torch", "xgboost"}
@@ -32,6 +33,10 @@ _ALL_PARTITIONS = (
     "sites, let client_fn load only its edge's data (data-at in [tool.hanse]), give each EdgeDataset its own "
     "partition-id, and ask for as many clients as there are edges; or name two scripts with start_server and "
     f"start_client in {app_scripts.TABLE}"
+)
+_NO_SHARED_SEED = (
+    "the script may add privacy noise ({}), so the hub and the edges do not share a seed; if it splits the "
+    "data at random, give that split its own generator with a seed"
 )
 _NO_MASKS = (
     "spec.privacy.secureAggregation needs one message to all edges, and the server's script asks each edge "
@@ -82,6 +87,10 @@ def notes(app: Path, real_spec: Mapping[str, Any] | None = None) -> list[str]:
             warnings += _find_equal_clients(files[0], used, project)
     elif real_spec is not None and any(source.find_calls(entry_points.SIMULATION) for source in used):
         warnings.append(f"{files[0]} {_ALL_PARTITIONS}")
+    if any(source.find_calls(entry_points.SIMULATION) for source in used):
+        warnings += pitfalls.find_unseeded_generators(used)
+        if noise := noise_sources.find(app / name for name in packed if name.endswith(".py")):
+            warnings.append(_NO_SHARED_SEED.format(noise.place))
     if scripts.server:
         files.append(scripts.server.find_file(packed))
     warnings += pitfalls.find_questions(_find_used(files, project))

@@ -215,6 +215,14 @@ def test_a_simulation_gets_its_edges_and_needs_no_ray(tmp_path: Path, start: Sta
     assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx([6.0])
 
 
+def test_the_hub_and_the_edges_draw_alike_before_the_simulation(tmp_path: Path, start: Starter) -> None:
+    script = SIMULATION.replace("CLIENTS = 3", "CLIENTS = 3\ndrawn = np.random.random(1)")
+    script = script.replace("np.zeros(1)", "2 * drawn").replace("+ self.share", "- drawn")
+    run = start("simulate", create(tmp_path, {"main.py": script}), "--pool", "--keep", tmp_path / "run")
+    assert run.wait() == 0, run.diagnostics()
+    assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx([0.0], abs=1e-9)
+
+
 NUMBERED = """
 import numpy as np
 from flwr.client import NumPyClient, start_client

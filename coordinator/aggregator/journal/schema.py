@@ -53,6 +53,9 @@ DIVERGED = "diverged"
 NOISE_SECRET = "noise-secret"  # noqa: S105  (the name of the fact)
 """The fact from which privacy noise is derived. `reader` omits it, so that no command can show it."""
 
+PUBLIC_SEED = "public-seed"
+"""The fact with the seed of the ServerApp's global generators, if the run config has a `seed`."""
+
 PLAIN_IDS = "plain-ids"
 """The fact with the number of ids of a masked training from before its replies had placeholders."""
 

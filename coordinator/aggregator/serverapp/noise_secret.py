@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from flwr.app import Message
 
@@ -25,11 +25,21 @@ class NoiseSecret:
             schema.NOISE_SECRET,
             lambda: f"{history.recorded_ids}:{secrets.token_hex(randomness.SECRET_BYTES)}",
         )
+        self._journal, self._has_messages = journal, history.recorded_ids > 0
         older_ids = fact.partition(":")[0]
         self._older_ids = int(older_ids) if older_ids.isdecimal() else 0
         self.randomness = randomness.Randomness(
             fact.encode(), is_promised=is_promised, replays_unmasked=self._older_ids > 0
         )
+
+    def choose_public_seed(self, run_id: int, run_config: Mapping[str, object]) -> int:
+        """Return the seed with which this training has begun, or begins. Raises: JournalUnusableError."""
+        seed = randomness.compute_public_seed(run_id, run_config)
+        if seed == run_id:
+            return seed
+        # Up to 0.7.0, the run's id was the seed. A journal with messages and without this fact is that old.
+        first_seed = run_id if self._has_messages else seed
+        return int(self._journal.ensure_fact(schema.PUBLIC_SEED, lambda: str(first_seed)))
 
     def replied(self, replies: Iterable[Message]) -> None:
         """The Grid returns these replies to the app, from clients or from the journal."""

@@ -26,6 +26,18 @@ def find_questions(used: Sequence[Source]) -> Iterator[str]:
             )
 
 
+def find_unseeded_generators(used: Sequence[Source]) -> Iterator[str]:
+    """Yield a sentence for each generator that draws other numbers in each copy of a simulation's script."""
+    for source in used:
+        for call in source.find_calls(r"numpy\.random\.(default_rng|RandomState)|random\.(System)?Random"):
+            if not call.args and not call.keywords:
+                yield (
+                    f"{source.path}:{call.lineno} calls {ast.unparse(call)} without a seed, so the hub and "
+                    "each edge draw other numbers; if it splits the data, use a generator with a seed, or "
+                    "clients train on the server's test rows"
+                )
+
+
 def find_fixed_numbers(used: Sequence[Source]) -> Iterator[str]:
     """Yield a sentence for each line like `client_id = 0`, which the author changes before each start."""
     for source in used:

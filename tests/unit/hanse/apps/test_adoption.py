@@ -340,3 +340,17 @@ def test_an_app_that_imports_an_unlisted_package_gets_a_note(tmp_path: Path) -> 
     _, _, notes = create(tmp_path, {"pyproject.toml": project, "a.py": code, "task.py": "import pandas\n"})
     assert "the code also imports pandas, scikit-learn; add to `dependencies`" in notes
     assert "the code imports odd_name, which Hanse does not know" in notes
+
+
+@pytest.mark.parametrize(
+    ("code", "expected"),
+    [
+        ("np.random.default_rng()", ["main.py:2 calls np.random.default_rng() without a seed"]),
+        ("np.random.laplace()", ["the script may add privacy noise (main.py:2)"]),
+        ("np.random.default_rng(1)", []),
+    ],
+)
+def test_a_simulation_is_warned_if_its_copies_draw_other_numbers(tmp_path: Path, code, expected) -> None:
+    script = f"import flwr, numpy as np\n{code}\nflwr.simulation.start_simulation(num_clients=2)\n"
+    create(tmp_path, {"main.py": script})
+    assert [note.partition(",")[0] for note in script_checks.notes(tmp_path / "mine/app")] == expected

@@ -66,3 +66,24 @@ def test_a_journal_without_a_secret_resumes_and_its_new_rounds_get_secret_noise(
     assert models[:2] == older_models
     assert train(tmp_path / "copy", 3)[2] != models[2]
     assert train(tmp_path / "first", 4)[:3] == models
+
+
+def choose_seed(directory: Path, **run_config: int) -> int:
+    directory.mkdir(exist_ok=True)
+    with fakes.Federation(directory) as federation:
+        history = call_history.History(federation.journal)
+        secret = noise_secret.NoiseSecret(federation.journal, history, is_promised=False)
+        return secret.choose_public_seed(fakes.RUN_ID, run_config)
+
+
+def test_each_seed_of_a_run_gives_another_public_seed_that_survives_a_resume(tmp_path: Path) -> None:
+    seed = choose_seed(tmp_path / "first", seed=1)
+    assert len({seed, choose_seed(tmp_path / "second", seed=2), fakes.RUN_ID}) == 3
+    train(tmp_path / "first", 1)
+    assert choose_seed(tmp_path / "first", seed=1) == seed
+
+
+def test_a_run_without_a_seed_and_an_older_journal_keep_their_public_seed(tmp_path: Path) -> None:
+    assert choose_seed(tmp_path / "new") == fakes.RUN_ID
+    train(tmp_path / "older", 1, is_older_release=True)
+    assert choose_seed(tmp_path / "older", seed=1) == fakes.RUN_ID
