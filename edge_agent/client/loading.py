@@ -14,7 +14,7 @@ from federation.api import failures
 from federation.apps import bundle, data_links, environment, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
-from federation.flower import host, node_ids, randomness
+from federation.flower import host, node_ids, randomness, script_seeds
 from federation.system import durable
 
 RunConfig = dict[str, app_config.Value]
@@ -78,7 +78,11 @@ def prepare_app(config: client_config.ClientConfig) -> tuple[str, RunConfig]:
 def import_app(config: client_config.ClientConfig, reference: str, run_config: RunConfig) -> ClientApp:
     """Import the app of `prepare_app`. Raises: AppNotLoadable, AppError."""
     context = host.make_context(*compute_run_and_node_ids(config), config.node_config, run_config)
-    return host.load_client_app(reference, locate_directory(config), context)
+    directory = locate_directory(config)
+    if directory is None or config.promises_privacy or not script_seeds.may_share_seed(directory):
+        return host.load_client_app(reference, directory, context)
+    with script_seeds.share_seed(randomness.compute_public_seed(context.run_id, run_config)):
+        return host.load_client_app(reference, directory, context)
 
 
 def describe_error(config: client_config.ClientConfig, error: Exception) -> str:

@@ -16,19 +16,20 @@ from typing import Any
 import numpy as np
 from numpy.random import mtrand
 
-from federation.apps import scripts as app_scripts
+from federation.apps import config as app_config
 from federation.flower import host, noise_sources, randomness
 from federation.system import import_hooks
 
 
-def runs_everywhere(scripts: app_scripts.Scripts | None) -> bool:
-    """Whether the hub and the edges run the same command line, as they do for a simulation."""
-    return scripts is not None and scripts.server == scripts.client
+def may_share_seed(directory: pathlib.Path) -> bool:
+    """Whether hub and edges run the same script, and it has no sign of privacy noise. Raises: AppError.
 
-
-def may_add_noise(directory: pathlib.Path) -> bool:
-    """Whether the app may draw privacy noise. The hub could subtract noise from a public seed."""
-    return noise_sources.find(directory.rglob("*.py")) is not None
+    The hub could subtract noise that follows from a public seed.
+    """
+    scripts = app_config.load(directory).scripts
+    if scripts is None or scripts.server != scripts.client:
+        return False
+    return noise_sources.find(directory.rglob("*.py")) is None
 
 
 @contextlib.contextmanager
