@@ -11,7 +11,10 @@ BY_PART = {
         function. NVFLARE is a provisioned server and two clients with mutual TLS, and runs its recipe for
         FedAvg with default settings.
 
-        The figures are medians of three rounds. "Neither training nor line" is a system's own share: a
+        The systems run in turns, three times each, and a run gives the median of three rounds. The table has
+        the median of the runs, with the lowest and the highest time.
+
+        "Neither training nor line" is a system's own share: a
         round, less the training of the slower site, the line's time for the counted bytes, and one round
         trip. The server's memory is the peak of its processes together (PSS), sampled twice a second.
     """,

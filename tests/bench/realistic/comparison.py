@@ -28,6 +28,8 @@ _SYSTEMS: Mapping[str, Callable[[processes.Group, systems.Workload, lines.Lines]
     "stock Flower": systems.start_flower,
     "NVFLARE": systems.start_nvflare,
 }
+_REPETITIONS = 3
+"""The speed of shared cores drifts, so the systems run in turns, and each has each place once."""
 _MEMORY_SECONDS = 0.5
 _TIMEOUT_SECONDS = 900.0
 
@@ -66,10 +68,13 @@ class Round:
     up_bytes: float
 
     @property
+    def link_seconds(self) -> float:
+        return (self.down_bytes + self.up_bytes) / lines.BYTES_PER_SECOND + lines.ROUND_TRIP_SECONDS
+
+    @property
     def own_seconds(self) -> float:
         """What neither the training nor the line needs."""
-        line_seconds = (self.down_bytes + self.up_bytes) / lines.BYTES_PER_SECOND + lines.ROUND_TRIP_SECONDS
-        return self.other_seconds - line_seconds
+        return self.other_seconds - self.link_seconds
 
 
 def round_of(trainings: Sequence[Mapping[str, float]], samples: Sequence[Sample]) -> Round:
@@ -119,25 +124,45 @@ def _train(system: str, model: _Network, directory: Path, *, quick: bool) -> tup
     return round_of(trainings, samples), max(memory.values())
 
 
+def list_turns(repetitions: int) -> list[str]:
+    """Return the order of the runs. Each repetition begins with another system."""
+    names = list(_SYSTEMS)
+    return [
+        names[(first + place) % len(names)] for first in range(repetitions) for place in range(len(names))
+    ]
+
+
+def summarize(runs: Sequence[tuple[Round, int]]) -> list[str]:
+    """Return a system's cells: the medians of its runs, and the range of each time."""
+    seconds = [(run.seconds, run.other_seconds, run.own_seconds) for run, _ in runs]
+    sizes = [(run.down_bytes, run.up_bytes, memory_bytes) for run, memory_bytes in runs]
+    return [
+        *("{} ({} to {})".format(*figures.spread(column).durations) for column in zip(*seconds, strict=True)),
+        *(f"{statistics.median(column) / MB:.1f} MB" for column in zip(*sizes, strict=True)),
+        str(len(runs)),
+    ]
+
+
 def _measure(model: _Network, run: parts.Run) -> None:
-    rows, share = [], None
-    for system in _SYSTEMS:
+    results: dict[str, list[tuple[Round, int]]] = {system: [] for system in _SYSTEMS}
+    for system in list_turns(1 if run.quick else _REPETITIONS):
         with run.step(system) as directory:
-            measured, memory_bytes = _train(system, model, directory, quick=run.quick)
-            seconds = (measured.seconds, measured.other_seconds, measured.own_seconds)
-            sizes = (measured.down_bytes, measured.up_bytes, memory_bytes)
-            rows.append((system, *map(figures.duration, seconds), *(f"{size / MB:.1f} MB" for size in sizes)))
-            if system == HANSE:
-                share = 100 * measured.own_seconds / measured.seconds
+            results[system].append(_train(system, model, directory, quick=run.quick))
+    share = ratio = None
+    if rounds := [measured for measured, _ in results[HANSE]]:
+        share = statistics.median(100 * measured.own_seconds / measured.seconds for measured in rounds)
+        ratio = statistics.median(measured.other_seconds / measured.link_seconds for measured in rounds)
     run.target("Hanse's own share of the round", 1, share, "%")
+    run.target("Hanse's time outside the training, against the link's", 1.03, ratio, "times")
     times = ("a round", "not training", "neither training nor line")
+    sizes = ("down, each site", "up, each site", "server's memory")
     run.table(
-        (f"{model.size}, 100 Mbit/s, 20 ms", *times, "down, each site", "up, each site", "server's memory"),
-        rows,
+        (f"{model.size}, 100 Mbit/s, 20 ms", *times, *sizes, "runs"),
+        [(system, *summarize(runs)) for system, runs in results.items() if runs],
     )
 
 
-PART = parts.Part("realistic", "A ResNet-18 at two sites", 600, functools.partial(_measure, _RESNET))
+PART = parts.Part("realistic", "A ResNet-18 at two sites", 1800, functools.partial(_measure, _RESNET))
 DISTILBERT_PART = parts.Part(
-    "distilbert", "The whole DistilBERT at two sites", 1200, functools.partial(_measure, _DISTILBERT)
+    "distilbert", "The whole DistilBERT at two sites", 3600, functools.partial(_measure, _DISTILBERT)
 )

@@ -38,6 +38,16 @@ def test_the_highest_peak_decides_about_memory() -> None:
     assert verdicts(run)["the aggregator's memory for a model of 100 MB"] == "not met"
 
 
+def test_the_systems_take_turns_and_have_medians_with_their_spread() -> None:
+    turns = comparison.list_turns(3)
+    assert all(len({*turns[place::3]}) == len({*turns[3 * place : 3 * place + 3]}) == 3 for place in range(3))
+    cells = comparison.summarize(
+        [(comparison.Round(seconds, 6, 1e6, 2e6), 10**9) for seconds in (42, 30, 31)]
+    )
+    assert cells[0] == "31.00 s (30.00 s to 42.00 s)"
+    assert cells[3:] == ["1.0 MB", "2.0 MB", "1000.0 MB", "3"]
+
+
 def test_a_realistic_round_follows_the_slower_site() -> None:
     """In the second round, the other site is the slower one. The lines need 2 s and a round trip."""
     times = ((1, 0, 28), (1, 1, 30), (2, 33, 64), (2, 34, 62))
