@@ -79,6 +79,36 @@ def test_a_checkpoint_in_each_of_200_rounds(tmp_path: Path, start: Any) -> None:
         assert dict(connection.execute("select name, value from facts"))["format"] == "4", "0.7.0 refuses it"
 
 
+WITH_OPTIMIZER = """
+import torch
+
+class ServerAdam(FedAvg):
+    def __init__(self, **options):
+        super().__init__(**options)
+        self.weights = torch.nn.Parameter(torch.zeros(270_000))
+        self.optimizer = torch.optim.Adam([self.weights], lr=0.1)
+
+    def aggregate_train(self, server_round, replies):
+        average, metrics = super().aggregate_train(server_round, replies)
+        self.weights.grad = self.weights - average.to_torch_state_dict()["0"]
+        self.optimizer.step()
+        return ArrayRecord([self.weights.detach().numpy()]), metrics
+"""
+
+
+@pytest.mark.full
+@pytest.mark.torch
+def test_a_torch_optimizer_resumes_from_a_snapshot(tmp_path: Path, start: Any) -> None:
+    app = SERVER_APP.replace("FedAvg(", "ServerAdam(") + WITH_OPTIMIZER
+    reference, place = tmp_path / "reference", tmp_path / "killed"
+    undisturbed = running.simulate(reference, write_scenario(reference, 8, app))
+    run = test_compaction.killed(
+        place, start, write_scenario(place, 8, app), {"aggregator.snapshot-counts": 1}, "rounds=2"
+    )
+    assert test_compaction.restored(place) == [2]
+    assert run.report["model"]["sha256"] == undisturbed.report["model"]["sha256"]
+
+
 @pytest.mark.full
 @pytest.mark.machine
 def test_a_small_volume_gets_earlier_snapshots(tmp_path: Path, start: Any) -> None:

@@ -44,12 +44,12 @@ class Version:
 class Changes:
     """How the directory differs from the start. Names are relative, and parents come first."""
 
-    written: Mapping[str, Version]
+    versions: Mapping[str, Version]
     removed: tuple[str, ...]
 
     @property
     def total_bytes(self) -> int:
-        return sum(version.size for version in self.written.values())
+        return sum(version.size for version in self.versions.values())
 
 
 class AppFiles:
@@ -69,26 +69,26 @@ class AppFiles:
     def find_changes(self) -> Changes:
         """Compare the directory with the start, or raise Unsafe if a resume could not restore it."""
         versions = self._list_versions()
-        written = {name: version for name, version in versions.items() if self._at_start.get(name) != version}
-        if len(written) > MAXIMUM_FILES:
+        changed = {name: version for name, version in versions.items() if self._at_start.get(name) != version}
+        if len(changed) > MAXIMUM_FILES:
             raise object_state.Unsafe(f"the ServerApp has written more than {MAXIMUM_FILES} files")
-        open_inodes = _list_open_inodes() if written else set()
-        for name, version in written.items():
+        open_inodes = _list_open_inodes() if changed else set()
+        for name, version in changed.items():
             if not name.isprintable():
                 raise object_state.Unsafe(f"the file name {name!a} is not printable")
             if stat.S_IFMT(version.mode) not in (stat.S_IFREG, stat.S_IFDIR, stat.S_IFLNK):
                 raise object_state.Unsafe(f"{name} is not a regular file")
             if version.inode in open_inodes:  # its writer has a buffer and a position
                 raise object_state.Unsafe(f"the ServerApp keeps the file {name} open between rounds")
-        return Changes(written, tuple(sorted(self._at_start.keys() - versions.keys())))
+        return Changes(changed, tuple(sorted(self._at_start.keys() - versions.keys())))
 
     def count_new_bytes(self, changes: Changes) -> int:
         """Return how many bytes `save` would write."""
-        return sum(version.size for version in changes.written.values() if version not in self._stored)
+        return sum(version.size for version in changes.versions.values() if version not in self._stored)
 
     def save(self, changes: Changes) -> entries.SavedDirectory | None:
         """Copy the changes into segments. The app must not run meanwhile."""
-        if not changes.written and not changes.removed:
+        if not changes.versions and not changes.removed:
             return None
         contents = self._store_contents(changes)
         files = tuple(
@@ -99,7 +99,7 @@ class AppFiles:
                 content=contents.get(version),
                 link=str((self._directory / name).readlink()) if stat.S_ISLNK(version.mode) else "",
             )
-            for name, version in changes.written.items()
+            for name, version in changes.versions.items()
         )
         return entries.SavedDirectory(
             files=files, removed=changes.removed, first_directories=self._list_first_directories()
@@ -109,7 +109,7 @@ class AppFiles:
         """Note that the journal has the snapshot with this result of `save`."""
         self._stored = {}
         for file in saved.files if saved else ():
-            self._remember(changes.written[file.name], file)
+            self._remember(changes.versions[file.name], file)
 
     def restore(self, saved: entries.SavedDirectory) -> None:
         """Repeat the changes of an earlier process."""
@@ -164,7 +164,7 @@ class AppFiles:
     def _store_contents(self, changes: Changes) -> dict[Version, entries.StoredArray]:
         names = {
             version: name
-            for name, version in changes.written.items()
+            for name, version in changes.versions.items()
             if stat.S_ISREG(version.mode) and version.size and version not in self._stored
         }
         groups = [[version] for version in names if version.size >= LARGE_FILE_BYTES]

@@ -28,7 +28,7 @@ FEDOPT_SNAPSHOT_MODELS = 8
 WORK_MODELS = 4
 """The aggregator's working directory has the first, the sent and the new model, and the file to store."""
 EDGE_MODELS = 4
-"""A client's disk has the message and the reply, of this round and of the one before."""
+"""An upper estimate for a client or its gate: the message and the reply of two rounds."""
 DEFAULT_EDGE_SCRATCH_BYTES = 10 * GIB
 """The default of an agent's `kubernetes.scratch_size`. The hub does not learn the real value."""
 ASSUMED_ROUNDS = 100
