@@ -13,7 +13,7 @@ from hanse.api_server import kube_api
 from hanse.display import model_matrix, report_page, report_sentence
 from hanse.hub import stored_versions
 from hanse.hub import training_alone as alone_on_hub
-from hanse.results import outcomes, records
+from hanse.results import outcomes, personalization, records
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 from hanse.simulation import training_alone
@@ -84,7 +84,10 @@ def write(
             comparison = functools.partial(alone_on_hub.compare, starts=compare, timeout=timeout)
             rivals = session.run(comparison, run, hub_namespace)
         _note_gaps(session, rivals)
-        matrix = model_matrix.Matrix(run, rivals)
+        fair_rivals = personalization.drop_unfair_figures(run, rivals)
+        if fair_rivals != rivals:
+            session.note(fair_rivals.note)
+        matrix = model_matrix.Matrix(run, fair_rivals)
         text, summary = report_page.html(matrix), report_sentence.summarize(matrix)
     try:
         durable.replace(path, text.encode(errors="replace"))

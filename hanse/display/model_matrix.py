@@ -208,7 +208,8 @@ class Matrix:
                 yield f"{name} has too few evaluation rows to judge {classes([listed], len(rare))}."
             local_model = self.rivals.local_models.get(name, EvaluatedModel())
             if unknown := never_predicted(local_model):
-                yield f"The own model of {name} never predicts {classes(unknown)}, at any cluster."
+                place = "on its own rows" if local_model.evaluations.keys() == {name} else "at any cluster"
+                yield f"The own model of {name} never predicts {classes(unknown)}, {place}."
 
     def _samples(self, model: EvaluatedModel, clusters: Sequence[str]) -> list[intervals.Sample]:
         return [self._sample(name, model.evaluations[name]) for name in clusters]

@@ -163,7 +163,7 @@ def _method(matrix: Matrix) -> _Section:
     texts = [
         "A model “alone” has the same app, settings and owners' rules as the federated one, but only that "
         "cluster has trained it. The framed cells show it on that cluster's own rows. Each model was trained "
-        "once.",
+        "once. A figure on another cluster's rows assumes that clients keep no layers to themselves.",
         "Small figures are 95 % intervals. They cover the chance in the choice of the evaluation rows. The "
         "federated model is called better or worse only if the interval of the difference excludes 0. “No "
         "clear difference” does not mean that the models are equally good: there may be too few rows."

@@ -8,12 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from federation.models import round_history
+from federation.apps import bundle
+from federation.models import round_history, stored_models
 from federation.models.round_history import Reply
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import report_page, report_sentence
 from hanse.display.model_matrix import EvaluatedModel, Matrix, Rivals
+from hanse.results import personalization
 from hanse.session.session import Session
 from hanse.simulation import training_alone
 from tests.fakes import histories, resources
@@ -207,3 +209,37 @@ def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Pat
 
     assert "bern gains on its own rows" in page
     assert "An earlier version of Hanse has measured this model only on the rows of its own cluster." in page
+
+
+@pytest.mark.parametrize(
+    ("code", "is_personalized"),
+    [
+        ("@app.evaluate()\ndef score(message, context): context.state['head']", True),
+        ("def client_fn(ctx): return Client(ctx.state)", True),
+        ("def load(shared): net.load_state_dict(shared, strict=False)", True),
+        ("@app.train()\ndef train(message, context): context.state['control']", False),
+        ("def load(arrays): net.load_state_dict(arrays); optimizer.state.clear()", False),
+    ],
+)
+def test_a_personalized_model_is_compared_only_where_it_was_trained(
+    tmp_path: Path, code: str, is_personalized: bool
+) -> None:
+    matrix, app = compared(tmp_path, 100), tmp_path / "code"
+    app.mkdir()
+    (app / "client.py").write_text(code)
+    (app / "pyproject.toml").write_text(
+        '[project]\nname = "a"\nversion = "1"\n[tool.flwr.app.components]\nclientapp = "client:app"\n'
+    )
+    packed, card = bundle.pack(app), tmp_path / "card.json"
+    (tmp_path / stored_models.APP).write_bytes(packed.data)
+    card.write_text(json.dumps(json.loads(card.read_text()) | {"app_digest": packed.digest}))
+    page = words(Matrix(matrix.run, personalization.drop_unfair_figures(matrix.run, matrix.rivals)))
+    assert "bern gains on its own rows" in page
+    assert ("better than the own model" not in page) == is_personalized
+    assert ("may keep personal layers (client.py" in page) == is_personalized
+
+
+def test_no_template_is_taken_for_personalized() -> None:
+    paths = (Path(__file__).parents[4] / "simulations").rglob("app/**/*.py")
+    files = {str(path): path.read_bytes() for path in paths}
+    assert files and personalization.find_personal_layers(files) == ""
