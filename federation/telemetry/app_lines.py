@@ -35,14 +35,17 @@ def of_client(line: str) -> ClientLine | None:
     return ClientLine(str(entry.get("cluster")), str(text))
 
 
-def of_app(line: str) -> list[str]:
-    """Return the lines that the app of this process has printed or logged; none for a line of Hanse."""
+def of_app(line: str, *, with_routine: bool = False) -> list[str]:
+    """Return the lines that the app of this process has printed or logged; none for a line of Hanse.
+
+    with_routine: also return the progress that Flower itself logs.
+    """
     entry = _parse(line)
     if entry is None:
         printed, record = _split_off_record(line)
-        return [plain(printed), *(of_app(record) if record else ())]
+        return [plain(printed), *(of_app(record, with_routine=with_routine) if record else ())]
     logger = str(entry.get("logger", ""))
-    if logger.partition(".")[0] in _LOGGERS_OF_HANSE:
+    if logger.partition(".")[0] in _LOGGERS_OF_HANSE or (entry.get("routine") and not with_routine):
         return []
     text = f"{str(entry['level']).upper()} {logger}: {entry['event']}\n{entry.get('exception', '')}"
     return plain(text).splitlines()

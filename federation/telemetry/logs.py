@@ -124,7 +124,7 @@ def configure(process: str, level: str = "info", stream: TextIO | None = None) -
     handler.setLevel(threshold)  # loggers below the root pass records on without checking the root's level
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
-            foreign_pre_chain=on_every_line,
+            foreign_pre_chain=[*on_every_line, _mark_routine],
             processors=[structlog.stdlib.ProcessorFormatter.remove_processors_meta, render],
         )
     )
@@ -138,6 +138,16 @@ def configure(process: str, level: str = "info", stream: TextIO | None = None) -
     for name in _TALKATIVE:
         logging.getLogger(name).setLevel(max(threshold, logging.WARNING))
     adopt(*_SELF_HANDLING)
+
+
+def _mark_routine(_: object, __: str, fields: structlog.typing.EventDict) -> structlog.typing.EventDict:
+    """Mark Flower's progress lines. Apps use Flower's logger too, so the calling file decides."""
+    record: logging.LogRecord = fields["_record"]
+    if record.name == "flwr" and record.levelno <= logging.INFO:
+        directories = getattr(sys.modules.get("flwr"), "__path__", ())
+        if any(record.pathname.startswith(f"{directory}/") for directory in directories):
+            fields["routine"] = True
+    return fields
 
 
 def adopt(*names: str) -> None:

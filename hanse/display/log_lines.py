@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 
 _SHOWN_OTHERWISE = frozenset(
-    {"timestamp", "level", "event", "exception", "logger", "process", "cluster", "training"}
+    {"timestamp", "level", "event", "exception", "logger", "process", "cluster", "training", "routine"}
 )
 
 

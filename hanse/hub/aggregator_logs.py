@@ -147,7 +147,9 @@ async def follow(session: Session, name: str, on_line: Callable[[str], None], *,
         delay_seconds = min(delay_seconds * 1.02, LONGEST_POLL_SECONDS)
 
 
-async def follow_training(session: Session, name: str, timeout: float | None) -> Training:
+async def follow_training(
+    session: Session, name: str, timeout: float | None, *, with_routine: bool = False
+) -> Training:
     """Like `trainings.follow`, and show what the ServerApp and the ClientApps print and log."""
 
     async def show_lines(display: view.View) -> None:
@@ -155,7 +157,7 @@ async def follow_training(session: Session, name: str, timeout: float | None) ->
             if (of_client := app_lines.of_client(line)) is not None:
                 display.note(log_lines.of_app(f"{of_client.cluster}.client", of_client.text))
                 return
-            for text in app_lines.of_app(line):
+            for text in app_lines.of_app(line, with_routine=with_routine):
                 display.note(log_lines.of_app("aggregator", text))
 
         try:

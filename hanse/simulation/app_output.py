@@ -21,7 +21,8 @@ READ_BYTES = 1024 * 1024
 class AppOutput:
     """Follows the logs of a run's clients and aggregator. A resumed run does not repeat its earlier lines."""
 
-    def __init__(self, run: Path, display: view.View) -> None:
+    def __init__(self, run: Path, display: view.View, *, with_routine: bool = False) -> None:
+        self._with_routine = with_routine
         self._directory, self._display = run / outcomes.LOGS, display
         self._read_bytes = self._sizes()
 
@@ -47,7 +48,8 @@ class AppOutput:
     def _show(self, process: str, text: str) -> None:
         # Of a progress bar, which redraws its line after a carriage return, the last state is shown.
         lines = (line.rstrip("\r").rpartition("\r")[2] for line in text.removesuffix("\n").split("\n"))
-        if shown := [log_lines.of_app(process, part) for line in lines for part in app_lines.of_app(line)]:
+        parts = (part for line in lines for part in app_lines.of_app(line, with_routine=self._with_routine))
+        if shown := [log_lines.of_app(process, part) for part in parts]:
             with contextlib.suppress(*view.OUTPUT_LOST):
                 self._display.note("\n".join(shown))
 

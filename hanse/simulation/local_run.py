@@ -274,7 +274,9 @@ async def train_on_clusters(
     )
     if kubernetes:
         options = dataclasses.replace(options, kubernetes=kubernetes)
-    output = app_output.AppOutput(simulation.directory, display)
+    output = app_output.AppOutput(
+        simulation.directory, display, with_routine=simulation.options.shows_routine_logs
+    )
     with contextlib.closing(display):
         async with output.following() if simulation.options.shows_logs else contextlib.nullcontext():
             return await clusters.Simulation(simulation.plan, options, display).run()

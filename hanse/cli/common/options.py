@@ -54,7 +54,9 @@ TrainingName = Annotated[
 
 Logs = Annotated[
     bool,
-    typer.Option("--logs", help="Also show what the app prints and logs, each line with its process."),
+    typer.Option(
+        "--logs", help="Also show what the app prints and logs; with -v, Flower's routine lines too."
+    ),
 ]
 
 Settings = Annotated[

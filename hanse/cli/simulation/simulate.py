@@ -254,6 +254,7 @@ def simulate(
             port=port,
             metrics_port=metrics_port,
             shows_logs=logs,
+            shows_routine_logs=output.is_set(output.VERBOSE),
             has_terminal=debugger.has_terminal(),
         )
         with local_run.environment_of(request), simulation.prepared():

@@ -36,7 +36,11 @@ def to_the_end(
     session: Session, name: str, timeout: float | None, form: output.Output, *, shows_logs: bool = False
 ) -> None:
     """Show a training (NAMESPACE/NAME) until it ends, and end the command unless it completed."""
-    training = session.run(aggregator_logs.follow_training if shows_logs else trainings.follow, name, timeout)
+    if shows_logs:
+        is_verbose = output.is_set(output.VERBOSE)
+        training = session.run(aggregator_logs.follow_training, name, timeout, with_routine=is_verbose)
+    else:
+        training = session.run(trainings.follow, name, timeout)
     if form.is_document:
         output.show(form, summary(training))
     else:

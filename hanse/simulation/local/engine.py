@@ -129,6 +129,7 @@ class Options:
     resumed: checkpoints.Checkpoint | None = None
     parallel_runs: int = 1
     """How many runs share the machine's cores."""
+    shows_routine_logs: bool = False
     shows_logs: bool = False
     """Whether the view gets what the app prints and logs."""
     has_terminal: bool = False
@@ -187,7 +188,11 @@ class Simulation:
         self._new_token = new_token
         self._options = options
         self._view = view.Pausable(display)
-        self._output = app_output.AppOutput(options.results, self._view) if options.shows_logs else None
+        self._output = (
+            app_output.AppOutput(options.results, self._view, with_routine=options.shows_routine_logs)
+            if options.shows_logs
+            else None
+        )
         self._debugger: debugger.Debugger | None = None
         self._edges = _edges(plan, options)
         self._monitor = monitor.Monitor(

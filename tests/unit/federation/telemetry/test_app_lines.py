@@ -1,10 +1,14 @@
 """An app's own lines are told from Hanse's records in one log."""
 
+import io
 import json
+import logging
 
 import pytest
+from flwr.common.logger import log
+from flwr.serverapp.strategy import FedAvg
 
-from federation.telemetry import app_lines
+from federation.telemetry import app_lines, logs
 
 
 def record(logger, event):
@@ -25,3 +29,18 @@ def test_the_apps_record_after_such_a_print_has_its_own_line():
 def test_json_that_the_app_prints_stays_as_it_is():
     printed = 'result: {"event": "end", "scores": {"loss": 0.5}}'
     assert app_lines.of_app(printed) == [printed]
+
+
+def test_flowers_routine_lines_are_shown_only_on_request():
+    stream = io.StringIO()
+    logs.configure("aggregator", stream=stream)
+    try:
+        FedAvg(fraction_evaluate=0.0).summary()
+        log(logging.INFO, "the app uses this logger too")
+    finally:
+        logs.reset()
+    lines = stream.getvalue().splitlines()
+    warning, of_app = (text for line in lines for text in app_lines.of_app(line))
+    assert warning.startswith("WARNING flwr: fraction_evaluate")
+    assert of_app == "INFO flwr: the app uses this logger too"
+    assert any("Sampling" in text for line in lines for text in app_lines.of_app(line, with_routine=True))
