@@ -19,6 +19,8 @@ _CLIENT_NUMBER = re.compile(
     rf"{NUMBER_OF_A_PARTY.pattern}|partition|client|site|hospital|[cp]?id|idx|index|rank|argument-1"
 )
 _CLIENT_COUNT = re.compile(rf"((num|n|nb|number-of|total|min|min-available)-?)?{_PARTY}s")
+_NUMBER_OR_COUNT = re.compile(rf"{_PARTY}-?(num|number)|client")
+_DESCRIBES_COUNT = re.compile(rf"(the-)?(total-)?((number|num|count)-of|how-many)-((?!the-)\w+-)?{_PARTY}s\b")
 _ROUNDS = re.compile(r"((num|n|nb|total)-?)?((server|fl)-)?rounds")
 _DATA = re.compile(r"data(set)?(-(dir|path|root|folder))?")
 _ANY_PORT = 8080
@@ -73,18 +75,49 @@ def propose(
 
 def _name_in_node_config(script_input: inputs.Input, script_inputs: Sequence[inputs.Input]) -> str:
     """Return the value of an edge's node config that a client's input stands for; empty if there is none."""
+    if script_input.is_required and _DATA.fullmatch(script_input.key):
+        return "data"
+    if not _accepts_integer(script_input):
+        return ""
+    if _counts_clients(script_input, script_inputs):
+        return "num-partitions"
     positions = (
-        other for other in script_inputs if other.key.startswith("argument-") and not other.is_address
+        other
+        for other in script_inputs
+        if other.key.startswith("argument-")
+        and not other.is_address
+        and not _counts_clients(other, script_inputs)
     )
     is_first_number = script_input.type_name == "int" and script_input == next(positions, None)
     if _CLIENT_NUMBER.fullmatch(script_input.key) or is_first_number:
         counts_from_one = script_input.example == 1
         return "partition-id+1" if counts_from_one else "partition-id"
-    if _CLIENT_COUNT.fullmatch(script_input.key):
-        return "num-partitions"
-    if script_input.is_required and _DATA.fullmatch(script_input.key):
-        return "data"
     return ""
+
+
+def _accepts_integer(script_input: inputs.Input) -> bool:
+    """`--partition iid` names a scheme. `--client-id alice` takes any text, unless it has choices."""
+    if script_input.example in (None, "") or str(script_input.example).lstrip("-").isdecimal():
+        return script_input.type_name != "float"
+    return script_input.key.endswith("id") and not script_input.has_choices
+
+
+def _counts_clients(script_input: inputs.Input, script_inputs: Sequence[inputs.Input]) -> bool:
+    """`--client_num` can be a count or an index. Its help, its default and the other inputs decide."""
+    if _CLIENT_COUNT.fullmatch(script_input.key):
+        return True
+    description = re.sub(r"[\W_]+", "-", script_input.description).lower()
+    if script_input.key.startswith("argument-"):
+        return bool(_CLIENT_COUNT.fullmatch(description))
+    if _CLIENT_NUMBER.fullmatch(script_input.key) and _DESCRIBES_COUNT.match(description):
+        return True
+    if not _NUMBER_OR_COUNT.fullmatch(script_input.key):
+        return False
+    has_other_index = any(
+        _CLIENT_NUMBER.fullmatch(other.key) and not _NUMBER_OR_COUNT.fullmatch(other.key)
+        for other in filter(_accepts_integer, script_inputs)
+    )
+    return has_other_index or (isinstance(script_input.example, int) and script_input.example > 1)
 
 
 def _is_worth_setting(optional: inputs.Input) -> bool:

@@ -27,6 +27,7 @@ class Input:
     name: as in `--rounds`, `EPOCHS` or `argument-1`. example: its default, or its first choice.
     type_name: `int` or `float` if the script converts it.
     is_address: the script uses it only for the server's address.
+    description: its help text, or the variable that gets an item of `sys.argv`.
     """
 
     name: str
@@ -35,6 +36,8 @@ class Input:
     example: config.Value | None = None
     type_name: str = ""
     is_address: bool = False
+    has_choices: bool = False
+    description: str = ""
 
     @property
     def key(self) -> str:
@@ -91,6 +94,8 @@ def _find_options(script: Source) -> Iterator[Input]:
             is_required,
             example=example if isinstance(example, int | float | str) else None,
             type_name=script.resolve(keywords["type"]) if "type" in keywords else "",
+            has_choices="choices" in keywords,
+            description=str(options.get("help") or ""),
         )
 
 
@@ -116,7 +121,22 @@ def _find_positions(script: Source) -> Iterator[Input]:
             types_by_position[position] = types.get(node) or types_by_position.get(position, "")
     last = min(max(types_by_position, default=0), _MAXIMUM_ARGUMENTS)
     for position in range(1, last + 1):
-        yield Input(f"argument-{position}", is_required=True, type_name=types_by_position.get(position, ""))
+        yield Input(
+            f"argument-{position}",
+            is_required=True,
+            type_name=types_by_position.get(position, ""),
+            description=_find_variable_name(script, position),
+        )
+
+
+def _find_variable_name(script: Source, position: int) -> str:
+    """Return NAME of `NAME = int(sys.argv[position])`; empty if there is no such line."""
+    items = [node for node, key in _find_items(script, "sys.argv") if key == position]
+    for node in script.nodes:
+        match node:
+            case ast.Assign([ast.Name(name)], ast.Call(ast.Name("int"), [item])) if item in items:
+                return name
+    return ""
 
 
 def _find_items(script: Source, container: str) -> Iterator[tuple[ast.AST, object]]:

@@ -149,9 +149,14 @@ def _names_missing_path(requirement: Requirement) -> bool:
 
 
 def _describe_unknown(modules: Sequence[str]) -> Iterator[str]:
-    if modules:
+    if "ray" in modules:
         yield (
-            f"the code imports {', '.join(modules)}, which Hanse does not know and does not fetch, because "
+            "the code imports ray, but Hanse runs the clients without Ray; remove that import and calls such "
+            "as ray.init() from the app"
+        )
+    if others := [module for module in modules if module != "ray"]:
+        yield (
+            f"the code imports {', '.join(others)}, which Hanse does not know and does not fetch, because "
             "anybody can publish a package under such a name; if you know its package, add that to "
             f"`dependencies` in {config.PROJECT_FILE}, and otherwise copy the module into the app"
         )

@@ -354,3 +354,30 @@ def test_a_simulation_is_warned_if_its_copies_draw_other_numbers(tmp_path: Path,
     script = f"import flwr, numpy as np\n{code}\nflwr.simulation.start_simulation(num_clients=2)\n"
     create(tmp_path, {"main.py": script})
     assert [note.partition(",")[0] for note in script_checks.notes(tmp_path / "mine/app")] == expected
+
+
+@pytest.mark.parametrize(
+    ("lines", "arguments"),
+    [
+        ("p.add_argument('--partition', choices=['iid', 'noniid'])", ""),
+        (
+            "p.add_argument('--partition', choices=['iid', 'noniid'], required=True)",
+            "--partition {partition}",
+        ),
+        ("p.add_argument('--partition', type=int, choices=range(10))", "--partition {partition-id}"),
+        ("p.add_argument('--client_num', default=10)", "--client_num {num-partitions}"),
+        ("p.add_argument('--client_num', help='Number of clients')", "--client_num {num-partitions}"),
+        ("p.add_argument('--client_num', help='Number of the client')", "--client_num {partition-id}"),
+        ("p.add_argument('client_num')\np.add_argument('cid')", "{num-partitions} {partition-id}"),
+        ("n_clients = int(sys.argv[1])\nme = int(sys.argv[2])", "{num-partitions} {partition-id}"),
+    ],
+)
+def test_only_a_clients_index_gets_the_partition_id(tmp_path: Path, lines: str, arguments: str) -> None:
+    app, _, _ = create(tmp_path, {"server.py": SERVER, "client.py": f"import sys\n{lines}\n{CLIENT}"})
+    assert app.scripts is not None and app.scripts.client.text == f"client.py {arguments}".strip()
+
+
+def test_nobody_is_advised_to_install_ray(tmp_path: Path) -> None:
+    app, _, notes = create(tmp_path, {"server.py": f"import ray\n{SERVER}", "client.py": CLIENT})
+    assert "without Ray; remove that import" in notes and "if you know its package" not in notes
+    assert "ray" not in app.dependencies
