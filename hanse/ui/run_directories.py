@@ -187,7 +187,9 @@ class _Run:
         self._fingerprint = fingerprint
         record = records.read(self.directory)
         report = {**record.report, "divergence": record.diverged} if record.report else {}
-        metrics = report.pop("metrics", None) or []  # the list holds all runs, and needs only the last round
+        metrics = report.pop("metrics", None) or []
+        if metrics:  # the list holds all runs, and ranks them by one round
+            report["metrics"] = [entry for entry in metrics if entry["round"] == record.measured_round]
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
             self._metrics = metrics
         self.is_over = not runs

@@ -26,7 +26,7 @@ from federation.models import stored_models
 from federation.system import tasks
 from hanse.display import app_files
 from hanse.session.errors import SimulationError
-from hanse.ui import guard, owner_pages, round_table, run_directories, source, trainings
+from hanse.ui import guard, owner_pages, round_table, run_directories, source, sweeps, trainings
 
 HOST: Final = "127.0.0.1"
 STATIC: Final = Path(__file__).with_name("static")
@@ -214,11 +214,10 @@ class Server:
         return training, await origin.table(training.key)
 
     async def _trainings(self, _: web.Request) -> web.Response:
-        summaries = [
-            trainings.row(training) for origin in self._sources for training in origin.all_trainings()
-        ]
+        entries = [entry for origin in self._sources for entry in origin.all_trainings()]
+        summaries = [trainings.row(entry) for entry in entries]
         notes = [*self.notes, *(note for origin in self._sources if (note := origin.note()))]
-        return _json({"trainings": summaries, "notes": notes})
+        return _json({"trainings": summaries, "sweeps": sweeps.rank_sweeps(entries), "notes": notes})
 
     async def _training(self, request: web.Request) -> web.Response:
         training, table = await self._table(request)

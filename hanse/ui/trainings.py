@@ -55,6 +55,11 @@ class Entry:
         return Training({**training.resource, "status": training_status.of_simulation(training.status)})
 
     @functools.cached_property
+    def keyed_record(self) -> Record:
+        """The record with `key` as its name. Runs in two directories can have the same name."""
+        return dataclasses.replace(self.record, simulation=self.key)
+
+    @functools.cached_property
     def card(self) -> Card:
         """Empty if it is damaged, or on a hub."""
         try:
@@ -97,6 +102,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
         "divergence": entry.record.diverged,
+        "unevaluated": training_status.unevaluated(training.status),
         "headline": failure_report.headline_of(training.status),
         "message": failures.for_simulation(message).partition("\n")[0] or training.message,
         "cause": next((cause.line() for cause in _causes(entry)), ""),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import re
 import urllib.parse
 from collections.abc import AsyncIterator
@@ -20,7 +21,7 @@ from federation.models import round_history
 from federation.models.runs import Notes
 from federation.serving import predictors, request_metrics
 from federation.serving import server as model_server
-from hanse.results import outcomes, run_notes
+from hanse.results import live_status, outcomes, run_notes
 from hanse.session.session import Session
 from hanse.ui import hub, run_directories, server
 from tests.fakes import api_server, awkward_runs, browser, histories
@@ -429,6 +430,36 @@ async def test_a_sweep_with_a_diverged_run(tmp_path: Path, tab: async_api.Page) 
         script = "async (numbers) => { const words = await import('/static/words.js'); "
         shown = await tab.evaluate(script + "return numbers.map((number) => words.value(number)); }", numbers)
         assert shown == list(map(sentences.number, numbers))
+
+
+def write_sweep_with_seeds(parent: Path) -> None:
+    """FedAvg has the luckiest seed. FedProx loses an edge with one seed, and all evaluations with another."""
+    for method, losses in {"fedavg": (0.2, 0.8), "scaffold": (0.3, 0.4), "fedprox": (0.1, 0.1)}.items():
+        for seed, loss in enumerate(losses):
+            histories.swept(parent / f"{method}-{seed}", (0.9, loss), method=method, seed=seed)
+    crash = {"name": "zurich", "state": "Failed", "reason": "ClientAppFailed", "message": "MemoryError"}
+    unevaluated = {"type": "Evaluated", "status": "False", "message": "No cluster has evaluated the model."}
+    for name, conditions in (("fedprox-0", []), ("fedprox-1", [unevaluated])):
+        file = parent / name / live_status.FILE
+        state = json.loads(file.read_text())
+        state["training"]["status"] |= {"clusters": [crash], "conditions": conditions}
+        file.write_text(json.dumps(state))
+
+
+async def test_a_sweep_is_ranked_by_the_mean_of_comparable_seeds(tmp_path: Path, tab: async_api.Page) -> None:
+    write_sweep_with_seeds(tmp_path)
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        runs = tab.locator("tr.swept")
+        await expect(runs).to_have_count(6)
+        assert await tab.locator("tr:has(.best)").all_text_contents() == [
+            "method=scaffoldloss 0.350 ± 0.071 · 2 seedsbest"
+        ]
+        assert "zurich failed in the measured round (MemoryError)" in await runs.nth(4).inner_text()
+        assert await tab.locator(".state:not(.good)").all_text_contents() == ["not evaluated"]
+        assert max(await runs.evaluate_all("rows => rows.map((row) => row.offsetHeight)")) < 50
+        await runs.first.get_by_role("link").click()
+        assert await tab.locator(".curves").evaluate("chart => chart.clientWidth") > 1000
 
 
 async def test_classes_files_and_values_under_the_cursor(tmp_path: Path, tab: async_api.Page) -> None:

@@ -24,7 +24,7 @@ export class Curves {
     this.tip = el("div", { class: "tip", role: "tooltip", hidden: true });
     this.switch = el("button", { "aria-pressed": false }, "Logarithmic axis");
     this.about = el("p", { class: "note" });
-    this.place = el("div", { class: "plot" }, this.frame, this.readout, el("div", { class: "choices axis" }, this.switch, this.about), this.tip);
+    this.place = el("div", { class: "plot" }, this.frame, el("div", { class: "below" }, this.readout, el("div", { class: "choices axis" }, this.about, this.switch)), this.tip);
     this.switch.addEventListener("click", () => {
       this.isLogarithmic = !this.isLogarithmic;
       this.switch.setAttribute("aria-pressed", this.isLogarithmic);

@@ -1,23 +1,16 @@
-// The runs of a sweep in the list of trainings. They have the tag that hanse/simulation/sweeps.py has given them.
+// The runs of a sweep in the list of trainings. The server ranks them: see hanse/ui/sweeps.py.
 
 import * as words from "./words.js";
 
-export const sweepOf = (training) => training.notes?.tags.find((tag) => /^sweep-[0-9a-f]{6}$/.test(tag)) ?? "";
+/** Return {sweep, group, whyNotRanked} by the key of each run of these sweeps. */
+export const indexRanks = (sweeps) => new Map(sweeps.flatMap((sweep) => sweep.groups.flatMap((group) => group.runs.map((key) => [key, { sweep, group, whyNotRanked: sweep.incomparable[key] }]))));
 
-/** Return each sweep by its tag as {runs, metric, best}, the best run first. It has no best run if the metric's direction is unknown. */
-export function sweepsOf(trainings) {
-  const sweeps = new Map();
-  for (const tag of new Set(trainings.map(sweepOf).filter(Boolean))) {
-    const runs = trainings.filter((training) => sweepOf(training) === tag);
-    const measured = runs.find((run) => run.leadingMetrics.length);
-    const metric = measured?.leadingMetrics[0];
-    const sign = metric ? words.signOf(metric, measured.directions) : 0;
-    const canWin = (run) => run.canBeBest && metric in run.metrics;
-    runs.sort((left, right) => canWin(right) - canWin(left) || (canWin(left) && sign * (right.metrics[metric] - left.metrics[metric])) || (left.createdAt ?? "").localeCompare(right.createdAt ?? "") || left.key.localeCompare(right.key));
-    sweeps.set(tag, { runs, metric, best: sign && runs.length > 1 && canWin(runs[0]) ? runs[0] : null });
-  }
-  return sweeps;
+/** Return the trainings in their order, but with all runs of a sweep at the place of its first, as they are ranked. */
+export function grouped(trainings, ranks) {
+  const byKey = new Map(trainings.map((training) => [training.key, training]));
+  const keys = new Set(trainings.flatMap(({ key }) => ranks.get(key)?.sweep.groups.flatMap(({ runs }) => runs) ?? key));
+  return [...keys].map((key) => byKey.get(key)).filter(Boolean);
 }
 
-/** Return the trainings in their order, but with all runs of a sweep at the place of its first. */
-export const grouped = (trainings, sweeps) => [...new Set(trainings.flatMap((training) => sweeps.get(sweepOf(training))?.runs.filter((run) => trainings.includes(run)) ?? training))];
+/** A group's mean, with the standard deviation if several seeds count. */
+export const formatMean = ({ mean, deviation }) => words.value(mean) + (deviation === null ? "" : ` ± ${words.value(deviation)}`);

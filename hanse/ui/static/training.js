@@ -37,6 +37,7 @@ export class TrainingPage {
       marks: () => this.marks(),
       chosen: (round) => this.timeline.choose(round),
       picked: (name) => this.pick(name),
+      height: 400,
     });
     this.timeline = new Timeline(this.zoom, this.outcomes, (round) => this.open(round));
   }
@@ -196,12 +197,8 @@ export class TrainingPage {
       this.heading(),
       failureCards(training, (cluster) => this.logButton(cluster ?? "aggregator")),
       el("div", { class: "tiles" }, this.result(), this.model(), this.attention()),
-      el(
-        "div",
-        { class: "columns" },
-        hasRounds ? this.curveCard() : this.startCard(),
-        this.clustersCard(),
-      ),
+      hasRounds ? this.curveCard() : this.startCard(),
+      this.clustersCard(),
       classesCard(this.classes),
       filesCard(training, this.saved),
       hasRounds && this.outcomes.rounds.length && Object.keys(this.outcomes.clusters).length ? this.roundsCard() : el("section", { hidden: true }),
@@ -239,6 +236,7 @@ export class TrainingPage {
       el("h1", {}, titleOf(training), " ", state(words.phaseOf(training))),
       el("p", { class: "sentence", id: "sentence" }, training.headline || training.message),
       Boolean(training.divergence) && !training.message.includes(training.divergence) && el("p", { class: "box" }, training.divergence),
+      Boolean(training.unevaluated) && !training.message.includes(training.unevaluated) && el("p", { class: "box" }, training.unevaluated),
       training.diverged && el("p", { class: "sentence" }, training.diverged),
       training.share < 1 && el("p", { class: "note" }, `Reading the history: ${Math.round(training.share * 100)} %`),
       el("p", { class: "facts" }, facts.filter(Boolean).join(" · ")),
@@ -357,8 +355,7 @@ export class TrainingPage {
     return el(
       "section",
       { class: "card", "aria-labelledby": "curve-title" },
-      el("h2", { id: "curve-title" }, "Learning curve"),
-      seriesButtons(this.training.series, this.name),
+      el("div", { class: "bar" }, el("h2", { id: "curve-title" }, "Learning curve"), seriesButtons(this.training.series, this.name)),
       el("div", { id: "curve", "data-keep": true }),
       el(
         "div",

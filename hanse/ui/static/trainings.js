@@ -4,7 +4,7 @@ import { columnsOf, isMissing, order, parseFilter } from "./columns.js";
 import { ask } from "./data.js";
 import { el, list, show } from "./dom.js";
 import { editNotes, tagsOf, titleOf } from "./notes.js";
-import { grouped, sweepOf, sweepsOf } from "./sweeps.js";
+import { formatMean, grouped, indexRanks } from "./sweeps.js";
 import { state } from "./training.js";
 import * as words from "./words.js";
 
@@ -43,6 +43,7 @@ export class TrainingsPage {
       (left, right) => running(right) - running(left) || began(right).localeCompare(began(left)) || left.key.localeCompare(right.key),
     );
     this.notes = listing.notes;
+    this.ranks = indexRanks(listing.sweeps);
     this.draw();
   }
 
@@ -63,14 +64,14 @@ export class TrainingsPage {
   draw() {
     document.title = "Trainings";
     const filter = parseFilter(view.filter, [...columnsOf(this.listing), ...FACTS]);
-    this.sweeps = sweepsOf(this.listing);
     let shown = this.listing.filter(filter.matches);
     this.columns = [...FACTS.slice(0, 3), ...columnsOf(shown), ...FACTS.slice(3)];
     const inUse = [view.sortedBy, ...filter.named.map(({ id }) => id)];
     this.visible = this.columns.filter(({ id, isUsual }) => view.isShown.get(id) ?? (isUsual || inUse.includes(id)));
-    const value = this.columns.find(({ id }) => id === view.sortedBy)?.of;
-    if (value) shown.sort((left, right) => isMissing(value(left)) - isMissing(value(right)) || view.direction * order(value(left), value(right)));
-    else shown = grouped(shown, this.sweeps);
+    const { of: value, isMetric } = this.columns.find(({ id }) => id === view.sortedBy) ?? {};
+    const goesLast = (training) => isMissing(value(training)) || Boolean(isMetric && this.ranks.get(training.key)?.whyNotRanked);
+    if (value) shown.sort((left, right) => goesLast(left) - goesLast(right) || view.direction * order(value(left), value(right)));
+    else shown = grouped(shown, this.ranks);
     this.isGrouped = !value;
     this.width = this.place.clientWidth;
     const nothing = filter.unknown.length ? `No training has a metric or setting ${filter.unknown.join(", ")}.` : "No training matches the filter.";
@@ -92,13 +93,21 @@ export class TrainingsPage {
   }
 
   /** The row above the runs of a sweep. */
-  sweepRow(tag, runs) {
-    const { best, metric } = this.sweeps.get(tag);
+  sweepRow({ tag, metric, groups, partitions }, runs) {
+    const best = groups.find(({ isBest }) => isBest);
+    const result = partitions > 1 ? `ranked within each of ${partitions} partitions` : best && `best ${metric} ${formatMean(best)}`;
     const diverged = runs.filter((run) => words.phaseOf(run) === "Diverged").length;
-    const facts = [words.count(runs.length, "run"), best && `best ${words.seriesName(metric)} ${words.value(best.metrics[metric])}`, diverged && `${diverged} diverged`];
+    const facts = [words.count(runs.length, "run"), result, diverged && `${diverged} diverged`];
     const keys = runs.slice(0, COMPARED_AT_ONCE).map(({ key }) => key);
     const compare = runs.length > 1 && el("a", { href: link("compare", keys) }, keys.length < runs.length ? `Compare the first ${keys.length}` : "Compare");
     return el("tr", { class: "sweep", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, tag, el("span", { class: "note" }, facts.filter(Boolean).join(" · ")), compare));
+  }
+
+  /** The row above the runs that differ only in their seeds. */
+  groupRow({ metric }, group) {
+    const seeds = `${group.counted < group.seeds ? `${group.counted} of ` : ""}${words.count(group.seeds, "seed")}`;
+    const result = el("span", { class: "mean" }, group.counted ? `${metric} ${formatMean(group)} · ${seeds}` : seeds);
+    return el("tr", { class: "seeds", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, group.title, result, group.isBest && bestFlag()));
   }
 
   bar(shown) {
@@ -121,10 +130,12 @@ export class TrainingsPage {
     );
     table.classList.add("sortable");
     [...table.tBodies[0].rows].forEach((row, place) => {
-      const tag = this.isGrouped && sweepOf(shown[place]);
-      if (!tag) return;
+      const [rank, previous] = [shown[place], shown[place - 1]].map((training) => this.ranks.get(training?.key));
+      if (!this.isGrouped || !rank) return;
+      const { sweep, group } = rank;
       row.classList.add("swept");
-      if (!place || sweepOf(shown[place - 1]) !== tag) row.before(this.sweepRow(tag, shown.filter((run) => sweepOf(run) === tag)));
+      if (previous?.sweep !== sweep) row.before(this.sweepRow(sweep, shown.filter(({ key }) => this.ranks.get(key)?.sweep === sweep)));
+      if (sweep.hasSeeds && previous?.group !== group) row.before(this.groupRow(sweep, group));
     });
     this.visible.forEach(({ id, label }, place) => {
       const head = table.tHead.rows[0].cells[place + 1];
@@ -144,25 +155,35 @@ export class TrainingsPage {
 
 const valueCell = ({ of, isMetric }, training) => (isMetric ? el("td", { class: "figure" }, words.value(of(training))) : el("td", { class: "setting" }, setting(of(training)?.replace(/^sha256:(.{7}).*/, "$1"))));
 
-function nameCell(training, { sweeps, isGrouped }) {
+const bestFlag = () => el("span", { class: "flag best" }, "best");
+const aside = (text, title = text) => el("span", { class: "why", title }, text);
+
+function nameCell(training, { ranks, isGrouped }) {
   const { key, place, notes } = training;
-  const sweep = sweepOf(training);
-  return el(
-    "th",
-    { scope: "row" },
-    el("a", { href: link("training", [key]) }, titleOf(training)),
-    sweeps.get(sweep)?.best === training && el("span", { class: "flag best" }, "best"),
-    tagsOf(isGrouped && sweep ? { notes: { tags: notes.tags.filter((tag) => tag !== sweep) } } : training),
-    el("p", { class: "why", title: place }, `${place.split("/").at(-1)} `, notes && el("button", { class: "link", "data-do": "notes", "data-name": key }, "Edit")),
-    notes?.note && el("p", { class: "why brief", title: notes.note }, notes.note),
+  const { sweep, group } = ranks.get(key) ?? {};
+  // The group's row has the shared settings, so a name such as `method=fedavg seed=1` needs only its seed.
+  const shared = isGrouped && sweep?.hasSeeds ? group.title.split(" ") : [];
+  const title = titleOf(training).split(" ").filter((word) => !shared.includes(word)).join(" ");
+  const line = el(
+    "div",
+    { class: "one-line" },
+    el("a", { href: link("training", [key]), title: `${titleOf(training)} ${place}` }, title || titleOf(training)),
+    group?.isBest && !sweep.hasSeeds && bestFlag(),
+    tagsOf(isGrouped && sweep ? { notes: { tags: notes.tags.filter((tag) => tag !== sweep.tag) } } : training),
+    notes && !notes.name && aside(place.split("/").at(-1).replace(/^.+-\d{8}-(?=\d{6})/, "…"), place),
+    notes?.note && aside(notes.note),
+    notes && el("button", { class: "link", "data-do": "notes", "data-name": key }, "Edit"),
   );
+  return el("th", { scope: "row" }, line);
 }
 
-function phaseCell(training) {
-  const { cause, divergence, message } = training;
+function phaseCell(training, { ranks }) {
+  const { key, cause, divergence, unevaluated, message } = training;
+  const whyNotRanked = ranks.get(key)?.whyNotRanked;
   const phase = words.phaseOf(training);
-  const explanation = cause || divergence.replace(/^.*?: /, "") || (words.tone(phase) === "good" ? "" : message);
-  return el("td", { class: explanation && "prose" }, state(phase), explanation && el("p", { class: "why brief", title: explanation }, explanation));
+  const explanation = whyNotRanked || cause || unevaluated || divergence.replace(/^.*?: /, "") || (words.tone(phase) === "good" ? "" : message);
+  const line = el("div", { class: "one-line" }, state(phase), whyNotRanked && el("span", { class: "flag late" }, "not ranked"), explanation && aside(explanation));
+  return el("td", { class: explanation && "prose" }, line);
 }
 
 const empty = () =>

@@ -93,14 +93,18 @@ export function outcome(reason) {
   return { kind: "refused", text: spaced(reason) };
 }
 
-/** The phase for people. A run whose loss has grown without bounds still has the phase Completed. */
-export const phaseOf = ({ phase, divergence }) => (divergence && phase === "Completed" ? "Diverged" : phase);
+/** The phase for people. A run whose loss has grown without bounds, or whose evaluations have all failed, still has the phase Completed. */
+export function phaseOf({ phase, divergence, unevaluated }) {
+  if (phase !== "Completed") return phase;
+  if (divergence) return "Diverged";
+  return unevaluated ? "NotEvaluated" : phase;
+}
 
 /** A class for the colour of a state of a training or of a cluster in it. */
 export function tone(state) {
   if (["Completed", "Reported", "Ready"].includes(state)) return "good";
   if (["Running", "Training", "Preparing", "Selected", "Starting", "Reconciling"].includes(state)) return "busy";
   if (["Failed", "Refused", "TimedOut", "Lost", "Stalled"].includes(state)) return "bad";
-  if (["Waiting", "Interrupted", "Left", "Diverged"].includes(state)) return "warn";
+  if (["Waiting", "Interrupted", "Left", "Diverged", "NotEvaluated"].includes(state)) return "warn";
   return "idle";
 }
