@@ -9,7 +9,7 @@ from typing import Final
 from federation.api import sentences
 from federation.models import app_metrics, data_use, round_history
 from federation.models.runs import Record
-from hanse.display import class_metrics, intervals, model_matrix
+from hanse.display import class_metrics, intervals, model_matrix, noise_intervals
 from hanse.display.model_matrix import Gain, Matrix, Verdict
 
 _NAMED: Final = 4
@@ -65,6 +65,9 @@ def _quality(matrix: Matrix) -> str:
     clusters = matrix.measured_at(matrix.federated, matrix.metric)
     if estimate := matrix.estimate(matrix.federated, clusters, matrix.metric):
         limits = f" (95 % interval {interval(estimate)})" if estimate.limits else " (without an interval)"
+        privacy, evaluation = matrix.run.report.get("privacy") or {}, matrix.run.kept_phases.get("Evaluate")
+        if of_noise := noise_intervals.describe(privacy, evaluation).get(matrix.metric):
+            limits = f" ({of_noise})"
         count = matrix.rows(clusters)
         rows = f"{count:,} evaluation rows" if count else "the rows"
         value = sentences.number(estimate.value)

@@ -16,8 +16,9 @@ from federation.api import sentences
 from federation.api.reasons import TrainingPhase
 from federation.apps import pretrained_files
 from federation.models import app_metrics, data_use, divergence, round_history, stored_models, training_status
+from federation.models.runs import Record
 from federation.models.training_view import Training
-from hanse.display import curve, failure_report
+from hanse.display import curve, failure_report, noise_intervals
 from hanse.results import live_status, outcomes
 from hanse.simulation import resuming
 from hanse.simulation.local import checkpoints, gate_findings, scenario
@@ -165,6 +166,7 @@ def _lines(
             if phase == "Train":
                 values += "  (in training)"
             yield label, values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
+    yield from _describe_noise(outcome)
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [
         f"{name} {sentences.number(value)}"
@@ -207,6 +209,17 @@ def _lines(
     if (Path(outcome.results) / outcomes.EDGE_FILES).exists():
         files.append(f"{outcomes.EDGE_FILES}/, which the ClientApps wrote")
     yield "results", f"{outcome.results} ({', '.join(files)})"
+
+
+def _describe_noise(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
+    """Yield the intervals of the last evaluation."""
+    if not outcome.privacy:
+        return
+    history = Record(Training({}), directory=Path(outcome.results)).history
+    evaluations = (entry.phases.get("Evaluate") for entry in reversed(history))
+    last = next((phase for phase in evaluations if phase and phase.metrics), None)
+    for metric, interval in noise_intervals.describe(outcome.privacy, last).items():
+        yield "noise", f"{metric}, {interval}"
 
 
 def _find_last_value(outcome: outcomes.Outcome, phase: str, name: str) -> float:

@@ -19,7 +19,7 @@ from federation.models import app_metrics, runs, stored_models, training_status
 from federation.models.cards import Card
 from federation.models.runs import Record
 from federation.models.training_view import Training
-from hanse.display import class_metrics, failure_report
+from hanse.display import class_metrics, failure_report, noise_intervals
 from hanse.hub import clusters as hub_clusters
 from hanse.ui import settings
 
@@ -161,9 +161,19 @@ def detail(entry: Entry) -> dict[str, Any]:
         "transfer": status.transfer.stored() if status.transfer else {},
         "phaseSeconds": training_status.phase_seconds(status),
         "model": _model(entry),
+        "noise": _describe_noise(entry),
         "settings": [{"name": name, "value": value} for name, value in entry.settings.items()],
         "processes": list(entry.processes),
     }
+
+
+def _describe_noise(entry: Entry) -> dict[str, str]:
+    """Return the intervals of the kept model's noisy metrics, by their series."""
+    privacy = entry.record.report.get("privacy")
+    if not privacy or not entry.card:
+        return {}
+    intervals = noise_intervals.describe(privacy, entry.record.kept_phases.get("Evaluate"))
+    return {f"Evaluate/{metric}": interval for metric, interval in intervals.items()}
 
 
 def _while_joining(entry: Entry, membership: ClusterStatus) -> Object:

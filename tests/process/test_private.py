@@ -8,11 +8,16 @@ from typing import Any
 
 import pytest
 import yaml
+from rich.console import Console
 
 import hanse
+from hanse.display import model_matrix, report_sentence
 from hanse.installed import bundled
+from hanse.results import outcomes, records
 from hanse.session.session import Session
-from hanse.simulation import budget_plans
+from hanse.simulation import budget_plans, summary
+from hanse.simulation.local import checkpoints
+from hanse.ui import trainings
 from tests.fakes import private_data, waiting
 from tests.process import federations, hubs, running
 
@@ -61,6 +66,12 @@ def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: 
     assert outcome["privacy"]["budgets"][0]["spentEpsilon"] == "3"
     assert outcome["privacy"]["budgets"][0]["missingReplies"] >= 3
     assert [entry["round"] for entry in outcome["metrics"] if "accuracy" in entry["values"]] == [3]
+
+    record, console = records.read(results), Console(record=True)
+    interval = trainings.detail(trainings.Entry("run", record, model="model"))["noise"]["Evaluate/accuracy"]
+    assert interval in report_sentence.summarize(model_matrix.Matrix(record, model_matrix.Rivals()))
+    summary.show(console, outcomes.Outcome(**outcome), checkpoints.Request(directory=str(scenario)))
+    assert interval in console.export_text()
 
 
 @pytest.mark.promise("The hospitals train with epsilon 3 for each patient")

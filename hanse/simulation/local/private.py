@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import json
+import math
 import subprocess
 import tempfile
 from collections.abc import Callable, Iterator, Sequence
@@ -177,11 +178,13 @@ def _has_weights(plan: scenario.Scenario) -> bool:
 
 def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
     """Return `Outcome.privacy` from the gates' budget files; empty if nothing was spent."""
-    budgets, costs = [], []
+    budgets, costs, noise = [], [], {}
     for edge, protection in protections(plan):
         file = state / "edges" / edge / "state" / "gate" / budget.FILE
         if file.exists():
-            costs.append(budget.Ledger.model_validate_json(file.read_bytes()).spent(protection))
+            ledger = budget.Ledger.model_validate_json(file.read_bytes())
+            costs.append(ledger.spent(protection))
+            noise[edge] = describe_noise(protection, ledger)
             budgets.append(
                 {
                     "cluster": edge,
@@ -195,7 +198,23 @@ def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
                     ),
                 }
             )
-    return {"budgets": budgets, "meaning": accountant.explain_cost(max(costs))} if budgets else {}
+    if not budgets:
+        return {}
+    return {"budgets": budgets, "meaning": accountant.explain_cost(max(costs)), "noise": noise}
+
+
+def describe_noise(protection: budget.Protection, ledger: budget.Ledger) -> dict[str, dict[str, float]]:
+    """Return the noise of an edge's metrics, for `noise_intervals`. The cheapest reply has the most."""
+    charges = (account.charges.get(budget.Kind.METRICS, {}) for account in ledger.accounts.values())
+    cost = min((cost for costs in charges for cost in costs.values()), default=0)
+    if not cost:
+        return {}
+    scales = {}
+    for metric in protection.privacy.metrics:
+        minimum, maximum = float(metric.minimum), float(metric.maximum)
+        deviation = (maximum - minimum) / protection.divisor / math.sqrt(cost)
+        scales[metric.name] = {"deviation": deviation, "minimum": minimum, "maximum": maximum}
+    return scales
 
 
 def _division_notes(log: Path) -> str:

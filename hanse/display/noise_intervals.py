@@ -1,0 +1,59 @@
+"""The 95 % interval of a metric to which gates have added noise for differential privacy. Pure.
+
+It covers the value that the hub would have seen without that noise, and not the chance in the choice of the
+evaluation rows. Only a simulation knows the size of each gate's noise.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any, Final
+
+from federation.api import sentences
+from federation.models import round_history
+
+_Z: Final = 1.959964
+_OVERSHOOT: Final = math.sqrt(2 / math.pi)
+"""A gate clips a noisy value to its range. That removes at most so many standard deviations on average."""
+
+
+def describe(privacy: Mapping[str, Any], evaluation: round_history.Phase | None) -> dict[str, str]:
+    """Return each metric's interval in words. privacy: that part of a simulation's report."""
+    if evaluation is None:
+        return {}
+    return {
+        metric: f"95 % interval of the privacy noise: {' to '.join(map(sentences.number, limits))}"
+        for metric in evaluation.metrics
+        if (limits := compute_limits(privacy.get("noise", {}), evaluation, metric))
+    }
+
+
+def compute_limits(
+    noise: Mapping[str, Any], evaluation: round_history.Phase, metric: str
+) -> tuple[float, float] | None:
+    """Return the interval; None without noise, or if the hub's figure is not the clusters' weighted mean.
+
+    noise: by cluster and metric, its `minimum`, its `maximum`, and the standard `deviation` if it leaves
+        alone. Metrics that leave together share one charge, so each gets more noise.
+    """
+    replies = {name: reply for name, reply in evaluation.clusters.items() if metric in reply.metrics}
+    examples = sum(reply.examples or 1 for reply in replies.values())
+    mean = variance = clipped_below = clipped_above = minimum = maximum = 0.0
+    for cluster, reply in replies.items():
+        weight, value = (reply.examples or 1) / examples, reply.metrics[metric]
+        scales = noise.get(cluster, {})
+        scale = scales.get(metric, {"deviation": 0, "minimum": value, "maximum": value})
+        deviation = weight * scale["deviation"] * math.sqrt(len(scales.keys() & reply.metrics.keys()))
+        mean += weight * value
+        variance += deviation**2
+        minimum += weight * scale["minimum"]
+        maximum += weight * scale["maximum"]
+        if value <= scale["minimum"]:
+            clipped_below += _OVERSHOOT * deviation
+        elif value >= scale["maximum"]:
+            clipped_above += _OVERSHOOT * deviation
+    if not variance or not math.isclose(mean, evaluation.metrics[metric], rel_tol=1e-3):
+        return None
+    margin = _Z * math.sqrt(variance)
+    return max(mean - margin - clipped_below, minimum), min(mean + margin + clipped_above, maximum)
