@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 import os
+import threading
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +17,7 @@ from hanse.distribution import image_tags
 from hanse.edge.membership import installed, joining
 from hanse.hub import hub_manifests
 from tests.fakes import controlplane, kubectl, terminal
+from tests.fakes.waiting import until
 from tools import container_images
 
 pytestmark = pytest.mark.controlplane
@@ -219,6 +221,14 @@ def test_images_for_another_architecture_are_refused_and_corrected_ones_arrive(
     monkeypatch.setattr(image_tags, "RECORDS", tmp_path / "another machine")
     install(cluster)
     assert read_image() == image
+
+    def roll_out() -> None:
+        until(lambda: read_image().endswith(NEXT_BUILD))
+        let_pods_run(cluster)
+
+    threading.Thread(target=roll_out, daemon=True).start()
+    upgrade = cluster.hanse("install", "--image-tag", NEXT_BUILD)
+    assert f"hanse join --image-tag {NEXT_BUILD} --apply" in upgrade.stderr
 
 
 BUILD, NEXT_BUILD = (f"{VERSION}-{digit * 12}-amd64" for digit in "12")

@@ -138,7 +138,7 @@ def test_two_commands_install_a_hub_on_kind(
         (clone / "federation" / "changed.py").write_text("print('the changed code')\n")
         Shell(clone, with_podman).type(build)
         upgraded = operator.type("make install 2>&1")
-        advised = re.search(r"`(hanse join --image-tag [^`]*)`", " ".join(upgraded.split()))[1]
+        advised = re.search(r"(hanse join --image-tag [^`]*)`", " ".join(upgraded.split()))[1]
         operator.type(f"{advised} {at_edge}")
         for place, program in (("-n hanse-system", "coordinator"), (f"-n hanse {at_edge}", "agent")):
             command = f"kubectl {place} exec deploy/hanse-{program} -- python3 -m federation.changed"
