@@ -51,7 +51,7 @@ nav:
       - guide/experiments.md
       - guide/python.md
       - guide/troubleshooting.md
-  - Operators of a hub:
+  - Hub administrators:
       - operate/install.md
       - operate/providers.md
       - operate/verify.md

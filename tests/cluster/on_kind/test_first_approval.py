@@ -62,7 +62,7 @@ def until_it_waits(owner: Owner) -> None:
     (documented,) = re.findall(r"^hanse join .*$", join, re.MULTILINE)
     assert manual.without_secrets(line) == manual.without_secrets(documented)
     owner.type(join.replace(documented, line))
-    owner.type(*manual.blocks(PAGE, "2. Offer a data set"))
+    owner.type(*manual.blocks(PAGE, "2. Offer a dataset"))
     (owner.shell.directory / "policy.yaml").write_text(*fenced("yaml"))
     owner.type(*manual.blocks(PAGE, "3. Decide what may run and leave"))
     start, listing = manual.blocks(PAGE, "4. Let a training ask")
