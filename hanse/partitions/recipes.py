@@ -5,15 +5,17 @@ from __future__ import annotations
 import os
 import tomllib
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pydantic
 import tomli_w
 
 from federation.api.text import saved_text
-from hanse.partitions import image_parts, schemes, table_parts
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
+
+if TYPE_CHECKING:  # each simulation reads its recipe, and numpy would slow its start
+    from hanse.partitions import image_parts, schemes, table_parts
 
 FILE = "hanse-partition.toml"
 
@@ -24,8 +26,6 @@ _HEADING = """\
 # How `hanse new` has divided the data in edges/. An edit does not divide them again.
 # For other parts, use `hanse simulate --set partition.alpha=0.1`, or `--sweep`.
 """
-
-Partition = table_parts.Partition | image_parts.Partition
 
 
 class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
@@ -53,8 +53,10 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
             fields["alpha"] = IID
         return {name: value for name, value in fields.items() if value not in (None, "")}
 
-    def divide(self, project: Path, reporter: Reporter) -> Partition:
+    def divide(self, project: Path, reporter: Reporter) -> table_parts.Partition | image_parts.Partition:
         """Read the source, and assign its rows. Raises: SimulationError, OSError."""
+        from hanse.partitions import image_parts, schemes, table_parts
+
         source = project / self.source
         scheme = schemes.Scheme(self.edges, self.by, self.alpha, self.label, self.seed, self.person)
         if source.is_dir():
@@ -64,6 +66,8 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
 
 def save(project: Path, source: Path, scheme: schemes.Scheme, *, for_template: bool) -> None:
     """Write the recipe of a new project. Raises: OSError."""
+    from hanse.partitions import schemes
+
     recipe = Recipe(
         source=os.fsencode(os.path.relpath(source.resolve(), project.resolve())).decode(errors="replace"),
         edges=scheme.edges or (None if scheme.by else schemes.DEFAULT_EDGES),

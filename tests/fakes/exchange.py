@@ -68,6 +68,7 @@ from tests.fakes import failing, system_calls
 NAMESPACE, NAME = "demo", "hospitals"
 DOMAIN = certificates.TRUST_DOMAIN
 SERVER_NAME = identities.AggregatorIdentity(DOMAIN, NAMESPACE, NAME).server_name
+HUB_LIMITS = wire_limits.MessageLimits(message_bytes=training.Communication().maximum_message_bytes)
 RUN_ID = node_ids.run_id(NAMESPACE, NAME)
 
 LIMITS = checks.Limits(maximum_update_bytes=2**30, maximum_examples=10**6)
@@ -259,7 +260,7 @@ class Federation:
         *,
         rules: round_rules.RoundRules = RULES,
         limits: checks.Limits = LIMITS,
-        message_limits: wire_limits.MessageLimits = wire_limits.DEFAULT_MESSAGE_LIMITS,
+        message_limits: wire_limits.MessageLimits = HUB_LIMITS,
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
         progress: progress_collector.Collector | None = None,
         clusters: int = 10,
