@@ -53,7 +53,7 @@ _Key = tuple[str, str]
 
 
 @dataclasses.dataclass(frozen=True)
-class _Planned:
+class _HubPlan:
     runnable: service_objects.RunnableService
     settings: service_objects.ServiceSettings
     trained: served_models.Trained | None
@@ -88,7 +88,7 @@ class ModelServices:
         self._statuses = status_writer.StatusWriter(api, clock)
         self._edges = edges.Edges(api, client_image, clock)
         self._choices = choice_records.ChoiceRecords(api)
-        self._planned: set[_Key] = set()
+        self._reconciled_once: set[_Key] = set()
         """The services that were reconciled at least once. Edges get no list before all are."""
         self._due: set[_Key] = set()
         self._has_work = asyncio.Event()
@@ -133,39 +133,44 @@ class ModelServices:
             self._listed_kinds.add(resource["kind"])
             self._notify(_has_clusters)
         elif resource["kind"] == TRAINING:
-            self._training_changed(resource, is_gone=is_gone)
+            self._on_training_changed(resource, is_gone=is_gone)
         elif resource["kind"] == CLUSTER:
-            self._cluster_changed(resource, is_gone=is_gone)
+            self._on_cluster_changed(resource, is_gone=is_gone)
         elif resource["kind"] == KIND and is_gone:
-            self._edges.forget(_key_of(resource))
+            self._edges.forget(_read_key(resource))
             self._servers.pop(resource["metadata"]["uid"], None)
             self._choices.forget(resource["metadata"]["uid"])
             self._statuses.forget(resource["metadata"]["uid"])
             self._has_work.set()
         else:
-            self._due.add(_service_of(resource))
+            self._due.add(_find_service_key(resource))
             self._has_work.set()
 
-    def _training_changed(self, resource: Mapping[str, Any], *, is_gone: bool = False) -> None:
+    def _on_training_changed(self, resource: Mapping[str, Any], *, is_gone: bool = False) -> None:
         """A training has changed. Only its model and its phase matter here."""
-        key = _key_of(resource)
+        key = _read_key(resource)
         if (concerned := self._edges.observe_training(key, None if is_gone else resource)) is not None:
             self._due.add(concerned)
             self._has_work.set()
             return
-        now, previous = None if is_gone else served_models.trained(resource), self._trainings.get(key)
-        if now is not None and previous is not None and now.model == previous.model and not now.metrics:
+        current, previous = None if is_gone else served_models.trained(resource), self._trainings.get(key)
+        if (
+            current is not None
+            and previous is not None
+            and current.model == previous.model
+            and not current.metrics
+        ):
             # A status has only the last rounds' metrics, so keep those of a model from an earlier round.
-            now = dataclasses.replace(now, metrics=previous.metrics)
-        if previous == now:
+            current = dataclasses.replace(current, metrics=previous.metrics)
+        if previous == current:
             return
-        if now is None:
+        if current is None:
             del self._trainings[key]
         else:
-            self._trainings[key] = now
+            self._trainings[key] = current
         self._notify(lambda resource: resource["spec"]["model"]["training"] == key[1], key[0])
 
-    def _cluster_changed(self, resource: Mapping[str, Any], *, is_gone: bool = False) -> None:
+    def _on_cluster_changed(self, resource: Mapping[str, Any], *, is_gone: bool = False) -> None:
         """An EdgeCluster has changed. Its labels, data sets and membership matter here."""
         name = str(resource["metadata"]["name"])
         previous = self._edges.clusters.pop(name, None)
@@ -219,7 +224,7 @@ class ModelServices:
                 seconds = await self._try_reconcile(key)
                 if seconds is not None:
                     again_at[key] = loop.time() + seconds
-            if KIND in self._listed_kinds and self._services.keys() <= self._planned:
+            if KIND in self._listed_kinds and self._services.keys() <= self._reconciled_once:
                 self._edges.complete()
 
     async def _try_reconcile(self, key: _Key) -> float | None:
@@ -241,16 +246,16 @@ class ModelServices:
 
     async def _reconcile(self, resource: client.Object) -> tuple[served_models.State, dict[str, Any]]:
         """Apply the objects of a service. Return its state, and its status without conditions."""
-        key = _key_of(resource)
+        key = _read_key(resource)
         if key[0] == self._settings.hub_namespace or key[0].startswith("kube-"):
-            self._planned.add(key)
+            self._reconciled_once.add(key)
             # Its pods could mount any Secret in the namespace, including the federation's CA.
             why = f"Namespace {key[0]} is not for model services. Create it in another namespace."
             return _stalled(Reason.NOT_ADMITTED, why), {}
         try:
             spec = service.ModelServiceSpec.model_validate(resource["spec"])
         except pydantic.ValidationError:
-            return await self._at_hub(resource)  # its status has the reason
+            return await self._serve_at_hub(resource)  # its status has the reason
         trained = self._trainings.get((key[0], spec.model.training))
         spec, about_mode = served_models.with_mode(spec, trained)
         state, status = await self._serve(resource, spec, trained)
@@ -262,15 +267,15 @@ class ModelServices:
         self, resource: client.Object, spec: service.ModelServiceSpec, trained: served_models.Trained | None
     ) -> tuple[served_models.State, dict[str, Any]]:
         """Serve at the hub, at edges, or at both. Return as `_reconcile`."""
-        key = _key_of(resource)
+        key = _read_key(resource)
         if spec.clusters is None:
             self._edges.forget(key)
-            self._planned.add(key)
-            return await self._at_hub(resource)
+            self._reconciled_once.add(key)
+            return await self._serve_at_hub(resource)
         at_edges, fields = await self._edges.reconcile(resource, spec, trained)
-        self._planned.add(key)
+        self._reconciled_once.add(key)
         if spec.hub:
-            state, status = await self._at_hub(resource)
+            state, status = await self._serve_at_hub(resource)
             return edge_serving.both(state, at_edges), status | fields
         if any(_is_owned_by(deployment, resource) for deployment in self._deployments.values()):
             await self._find_server(resource).remove()
@@ -279,10 +284,10 @@ class ModelServices:
     def _find_server(self, resource: client.Object) -> reconciler.ServerReconciler:
         uid = resource["metadata"]["uid"]
         if uid not in self._servers:
-            self._servers[uid] = reconciler.ServerReconciler(self._api, *_key_of(resource), self._clock)
+            self._servers[uid] = reconciler.ServerReconciler(self._api, *_read_key(resource), self._clock)
         return self._servers[uid]
 
-    async def _at_hub(self, resource: client.Object) -> tuple[served_models.State, dict[str, Any]]:
+    async def _serve_at_hub(self, resource: client.Object) -> tuple[served_models.State, dict[str, Any]]:
         """Apply the objects of a service on the hub's cluster. Return as `_reconcile`."""
         before, server = resource.get("status") or {}, self._find_server(resource)
         previous_fields = {key: before[key] for key in ("model", "url", "replicas") if key in before}
@@ -301,9 +306,9 @@ class ModelServices:
             "replicas": outcome.replicas,
         }
 
-    async def _plan(self, resource: client.Object) -> _Planned | served_models.State:
+    async def _plan(self, resource: client.Object) -> _HubPlan | served_models.State:
         """Return what should run on the hub's cluster, or why the spec cannot be followed."""
-        namespace, name = _key_of(resource)
+        namespace, name = _read_key(resource)
         try:
             spec = service.ModelServiceSpec.model_validate(resource["spec"])
             earlier = served_models.read_model(resource.get("status") or {}, "model")
@@ -331,14 +336,14 @@ class ModelServices:
         except prerequisites.UnusableStoreError as error:
             return _stalled(Reason.STORE_UNUSABLE, str(error))
         try:
-            settings = await self._completed(namespace)
+            settings = await self._read_settings(namespace)
         except pod_environments.InvalidDefaults as error:
             return _stalled(Reason.NOT_ADMITTED, f"{error}.")
         uid = resource["metadata"]["uid"]
         runnable = service_objects.RunnableService(namespace, name, uid, spec, chosen, image, one_node)
-        return _Planned(runnable, settings, trained)
+        return _HubPlan(runnable, settings, trained)
 
-    async def _completed(self, namespace: str) -> service_objects.ServiceSettings:
+    async def _read_settings(self, namespace: str) -> service_objects.ServiceSettings:
         """Return the settings with what only the API server knows."""
         if self._assigns_users is None:
             self._assigns_users = await self._api.serves(pods.OPENSHIFT)
@@ -374,7 +379,7 @@ def _has_clusters(resource: client.Object) -> bool:
     return "clusters" in resource["spec"]
 
 
-def _key_of(resource: Mapping[str, Any]) -> _Key:
+def _read_key(resource: Mapping[str, Any]) -> _Key:
     return resource["metadata"].get("namespace") or "", resource["metadata"]["name"]
 
 
@@ -383,9 +388,9 @@ def _is_owned_by(deployment: client.Object, resource: client.Object) -> bool:
     return any(owner["uid"] == resource["metadata"]["uid"] for owner in owners)
 
 
-def _service_of(resource: Mapping[str, Any]) -> _Key:
+def _find_service_key(resource: Mapping[str, Any]) -> _Key:
     """Return the key of a ModelService, or of the one that owns this object."""
-    namespace, name = _key_of(resource)
+    namespace, name = _read_key(resource)
     owners = resource["metadata"].get("ownerReferences") or ()
     return namespace, next((str(owner["name"]) for owner in owners if owner["kind"] == KIND), name)
 
