@@ -24,6 +24,7 @@ import pytest
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
+from coordinator.operator import listeners
 from coordinator.operator import server as hub
 from coordinator.operator.enrollment import token_secrets, token_store, tokens
 from coordinator.operator.sni_router import envoy
@@ -382,7 +383,7 @@ async def test_an_unusable_ca_is_one_sentence(scene: Scene, data: dict[str, byte
     )
     scene.start("a")
     sentence = f"Secret {scene.system}/hanse-ca is not a CA for the federation"
-    with pytest.raises(hub.StartFailure, match=sentence):
+    with pytest.raises(listeners.StartError, match=sentence):
         await scene.running.pop("a")
 
 
@@ -845,7 +846,7 @@ async def test_without_an_api_server_the_routes_stay_and_it_leads_again(scene: S
         await acts_no_more(scene, "a")
         assert led_to(scene, "a")[exchange] == EXCHANGE
         with pytest.raises(OSError):
-            await asyncio.open_connection(*addresses.split(first.control_address))
+            await asyncio.open_connection(*addresses.split(first.listeners.control_address))
 
     async def again() -> hub.Coordinator | None:
         if scene.running["a"].done():
