@@ -223,7 +223,7 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.promise("The service of a machine limits a client's memory, processors and processes")
+@pytest.mark.promise("The service of a machine limits a client's memory, CPUs and processes")
 @pytest.mark.emulated
 def test_limits_under_cgroup_v2(place: Path) -> None:
     guest = with_this_hanse(place)
