@@ -14,7 +14,7 @@ import pytest
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
-from edge_agent.gate.privacy import budget_file, mechanism, step, turns
+from edge_agent.gate.privacy import budget_file, mechanism, step, trainer, turns
 from edge_agent.policy.privacy import budget, integer_grid
 from federation.api.release import Release
 from federation.masks import messages, rules
@@ -26,8 +26,8 @@ DEMANDED = Masks(known_keys=())
 
 
 class Gate:
-    def __init__(self, state, *, masks=DEMANDED, release=None, **privacy):
-        allowed = PrivateEdge(state).decide("a", protection(**privacy), release=release)
+    def __init__(self, state, *, masks=DEMANDED, release=None, epsilon=None, **privacy):
+        allowed = PrivateEdge(state).decide("a", protection(**privacy), release=release, epsilon=epsilon)
         self.release, self.terms = allowed.release, allowed.privacy
         route = routes.Route(
             name="a", namespace="lab", training="a", uid="a", rounds=2, dataset="rows", rule="rule",
@@ -128,14 +128,10 @@ async def test_two_gates_that_answer_one_message_at_once_send_one_sum(tmp_path):
 async def test_the_charge_and_the_sum_are_on_the_disk_before_the_reply(tmp_path, monkeypatch):
     gate, synced = Gate(tmp_path), set()
 
-    def record(descriptor):
-        synced.add((os.fstat(descriptor).st_ino, (tmp_path / "has-budgets").exists()))
-
-    system_calls.before(monkeypatch, "fsync", record)
+    system_calls.before(monkeypatch, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
     await gate.answer(gate.read())
     (stored,) = gate.sums.iterdir()
-    assert {path.stat().st_ino for path in (stored, tmp_path / budget.FILE)} <= {inode for inode, _ in synced}
-    assert (tmp_path.stat().st_ino, True) in synced
+    assert {path.stat().st_ino for path in (stored, tmp_path / budget.FILE)} <= synced
     assert (len(stored.name), gate.sums.stat().st_mode & 0o777) == (32, 0o700)
 
 
@@ -165,3 +161,36 @@ def test_no_reply_is_paid_beyond_the_rounds_or_the_allowance(allowance, count, c
 @pytest.mark.parametrize("size", [0, 2])
 def test_no_change_is_clipped_to_no_steps(size):
     assert integer_grid.clip(np.zeros(size), 0.1).tolist() == [0] * size
+
+
+def test_the_mark_of_the_budget_file_is_synced(tmp_path, monkeypatch):
+    had_mark = []
+    system_calls.before(monkeypatch, "fsync", lambda _: had_mark.append((tmp_path / "has-budgets").exists()))
+    file = budget_file.BudgetFile(tmp_path)
+    with file.locked():
+        file.write(budget.Ledger(accounts={}))
+    assert had_mark[-1]
+
+
+async def test_a_restarted_gate_notices_an_older_budget_file(tmp_path):
+    gate, file = Gate(tmp_path), tmp_path / budget.FILE
+    await gate.answer(gate.read("first"))
+    older, restarted = file.read_bytes(), Gate(tmp_path)
+    await restarted.answer(gate.read("second"))
+    file.write_bytes(older)
+    with pytest.raises(replies.Refused, match="owner restores"):
+        await restarted.answer(gate.read("third"))
+
+
+async def test_a_changed_share_of_metrics_does_not_raise_the_allowance(tmp_path):
+    gate = Gate(tmp_path, epsilon="1")
+    without_metrics = gate.release.model_copy(update={"metric_names": ()})
+    for message_id in ("first", "second"):
+        await gate.answer(dataclasses.replace(gate.read(message_id), release=without_metrics))
+    with pytest.raises(replies.Refused, match="allows no further reply"):
+        await gate.answer(gate.read("evaluation", "evaluate"))
+
+
+def test_a_metric_that_a_trainer_omits_adds_nothing():
+    question = trainer.Metrics(replies.Reply(), protection().privacy.metrics)
+    assert not question.compute_contribution(replies.Reply(claimed_steps=integer_grid.STEPS)).any()

@@ -110,6 +110,7 @@ async def test_the_reply_is_the_model_plus_the_mean_change_of_the_declared_perso
         5 + 0.1 * 10 / trainers.PERSONS, abs=1e-4
     )
     assert reply.claimed_examples is None
+    assert reply.passed[-2:] == ("trainer", "privacy")
 
 
 @pytest.mark.parametrize(
