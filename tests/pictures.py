@@ -64,6 +64,11 @@ async def take_run(run: Path) -> None:
     async with page_of("ui", run, "--no-browser") as page:
         await expect(page.locator("h1")).to_contain_text("completed", timeout=PATIENCE_MILLISECONDS)
         await page.get_by_text("The numbers as a table").wait_for()
+        directory = f"{Path.cwd()}/"  # differs on each machine
+        await page.get_by_text(directory).evaluate_all(
+            "(nodes, path) => nodes.forEach(it => it.textContent = it.textContent.replace(path, ''))",
+            directory,
+        )
         await page.screenshot(path=IMAGES / "ui.png")
 
 
