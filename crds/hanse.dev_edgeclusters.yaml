@@ -167,12 +167,12 @@ spec:
                     - type
                   x-kubernetes-list-type: map
                 datasets:
-                  description: datasets are the data sets that the cluster offers. At most 256 items. Set by the
+                  description: datasets are the datasets that the cluster offers. At most 256 items. Set by the
                     hub.
                   items:
                     properties:
                       name:
-                        description: name is the name by which trainings select the data set. At most 63 characters.
+                        description: name is the name by which trainings select the dataset. At most 63 characters.
                           Set by the hub.
                         maxLength: 63
                         minLength: 1
@@ -430,7 +430,7 @@ spec:
                   description: summary has the texts of kubectl's columns. Set by the hub.
                   properties:
                     datasets:
-                      description: datasets is the data sets' names. At most 256 characters. Set by the hub.
+                      description: datasets is the datasets' names. At most 256 characters. Set by the hub.
                       maxLength: 256
                       type: string
                     trainings:

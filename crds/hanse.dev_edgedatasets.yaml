@@ -52,7 +52,7 @@ spec:
       schema:
         openAPIV3Schema:
           type: object
-          description: EdgeDataset is a named data set of an edge and how a client reads it.
+          description: EdgeDataset is a named dataset of an edge and how a client reads it.
           required:
             - spec
           properties:
@@ -70,10 +70,10 @@ spec:
                   maxLength: 63
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
             spec:
-              description: spec describes the data set. Required. May change at any time.
+              description: spec describes the dataset. Required. May change at any time.
               properties:
                 name:
-                  description: name is the name by which trainings select the data set. Required. At most 63 characters.
+                  description: name is the name by which trainings select the dataset. Required. At most 63 characters.
                     Cannot change after creation.
                   maxLength: 63
                   minLength: 1
@@ -431,9 +431,9 @@ spec:
                       format: int32
                       nullable: true
                     epsilon:
-                      description: epsilon is the budget of all trainings together, from 0.01 to 100. Data sets
-                        that have or had the same spec.name or volume share what is spent. Default "3". At most
-                        42 characters. May change at any time.
+                      description: epsilon is the budget of all trainings together, from 0.01 to 100. Datasets that
+                        have or had the same spec.name or volume share what is spent. Default "3". At most 42 characters.
+                        May change at any time.
                       default: '3'
                       maxLength: 42
                       pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
@@ -574,8 +574,7 @@ spec:
               type: object
               x-kubernetes-validations:
                 - fieldPath: .results
-                  message: the copies of an app could exchange data through results; leave it out of a private data
-                    set
+                  message: the copies of an app could exchange data through results; leave it out of a private dataset
                   rule: '!has(self.privacy) || !has(self.results)'
                 - fieldPath: .privacy.recordKey
                   message: 'name the persons with recordKey or personFolders, or in spec.columns.person, or set
@@ -597,7 +596,7 @@ spec:
                   type: integer
                   format: int64
                 privacy:
-                  description: privacy is the budget of a private data set. Set by the edge agent.
+                  description: privacy is the budget of a private dataset. Set by the edge agent.
                   properties:
                     spentEpsilon:
                       description: spentEpsilon is what all trainings have spent. At most 42 characters. Set by
@@ -622,7 +621,7 @@ spec:
                     - leftEpsilon
                   type: object
                 trainings:
-                  description: trainings are the trainings that use the data set now, as NAMESPACE/NAME. At most
+                  description: trainings are the trainings that use the dataset now, as NAMESPACE/NAME. At most
                     1000 items. Set by the edge agent.
                   items:
                     maxLength: 317

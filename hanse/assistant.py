@@ -101,7 +101,7 @@ def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:
 
     @mcp_server.tool(annotations=_READS)
     async def list_datasets() -> list[dict[str, Any]]:
-        """List the data sets, each with the clusters that offer it and their numbers of examples."""
+        """List the datasets, each with the clusters that offer it and their numbers of examples."""
         offered: dict[str, list[dict[str, Any]]] = {}
         for edge_cluster in await _result(hub_clusters.list_views(session)):
             for dataset in edge_cluster.status.datasets:

@@ -58,7 +58,7 @@ class Comparison:
 def training_for(
     dataset: str, namespace: str, bins: Sequence[str], file: str, labels: str
 ) -> training_api.FederatedTraining:
-    """Return the training that compares a data set. Raises: Refused if the options are wrong."""
+    """Return the training that compares a dataset. Raises: Refused if the options are wrong."""
     name = f"compare-{dataset}"[:63].rstrip("-")
     document = {
         "apiVersion": "hanse.dev/v1alpha1",
@@ -189,7 +189,7 @@ def simulated(
 
 
 def _previous_document(run: Path, source: str) -> dict[str, Any] | None:
-    """Return the document of the newest earlier comparison of the same data set and directory."""
+    """Return the document of the newest earlier comparison of the same dataset and directory."""
     training = run.name.rsplit("-", 3)[0]
     for file in sorted(run.parent.glob(f"{training}-*/{STATISTICS_FILE}"), reverse=True):
         comparison_before: dict[str, Any] = json.loads(file.read_text(encoding="utf-8"))

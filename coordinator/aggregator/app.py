@@ -297,7 +297,7 @@ class Aggregator:
             return ""
         return (
             f"The journal of the first {reached} rounds is gone, as after the loss of its volume. "
-            "The training has begun again at round 1. Private data sets spend their budget again."
+            "The training has begun again at round 1. Private datasets spend their budget again."
         )
 
     def _read_plain_ids(self) -> int:

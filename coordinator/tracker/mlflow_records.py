@@ -282,7 +282,7 @@ def read_me(card: Card) -> bytes:
     lines = [
         f"# {card.get('training', 'model')}, round {card.get('round', '?')}",
         "",
-        f"- data set: {card.get('dataset', '')}",
+        f"- dataset: {card.get('dataset', '')}",
         f"- clusters: {', '.join(f'{name} ({count} examples)' for name, count in examples.items())}",
         f"- SHA-256: {card.get('sha256', '')}",
     ]

@@ -11,7 +11,7 @@ An assignment passes through these modules in order:
    processes, `machine` starts them in sandboxes, and `kubernetes_backend` starts Jobs in one namespace.
 6. `client_supervisor` starts and stops the workload that the backend has prepared.
 
-`membership` joins the federation and renews certificates. `owner` reads the owner's data sets and policies,
+`membership` joins the federation and renews certificates. `owner` reads the owner's datasets and policies,
 `owner_view` says what their statuses show, and `gate_control` tells the gate what may pass. Start reading in
 `agent` and `lifecycle`.
 """

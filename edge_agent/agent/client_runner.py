@@ -204,7 +204,7 @@ class ClientRunner:
             offer = self._decider.find_offer(instruction.assignment.dataset)
             if offer is None or (offer.protection is None) != (instruction.decision.privacy is None):
                 raise offers.DatasetUnavailable(
-                    f"data set {instruction.assignment.dataset} is no longer offered"
+                    f"dataset {instruction.assignment.dataset} is no longer offered"
                 )
             offer = deciders.adapt_offer(offer, instruction.decision)
             await self._ensure_app(instruction.assignment)

@@ -1,6 +1,6 @@
 """Starts and stops clients. An ordinary client is one workload, which goes straight to the runtime.
 
-On a private data set, copies of the app run. To the rest of the agent, a training's copies are one client.
+On a private dataset, copies of the app run. To the rest of the agent, a training's copies are one client.
 That client has started once the data are divided, and ends only when it is stopped. Whether a copy starts,
 fails or ends may depend on a person, so only the owner's log shows it. In a queue, the client waits
 whenever its reservation has no quota. A reviewed trainer is a group of one copy.
@@ -82,7 +82,7 @@ class Supervisor:
         self._exits: dict[str, asyncio.Future[interface.Exited]] = {}
         self._events: asyncio.Queue[interface.WorkloadEvent] = asyncio.Queue()
         self._problems: dict[str, str] = {}
-        """Why the last division of a data set failed."""
+        """Why the last division of a dataset failed."""
         self._is_clean = asyncio.Event()
         self._not_before: dict[str, float] = {}
         """When a stopped group may start again, on the event loop's clock."""
@@ -112,7 +112,7 @@ class Supervisor:
     async def start(
         self, client: interface.Workload, assignment: assignments.Checked, offer: offers.Offer
     ) -> None:
-        """Start the client, or on a private data set its copies. Raises: as `interface.Runtime.start`."""
+        """Start the client, or on a private dataset its copies. Raises: as `interface.Runtime.start`."""
         if offer.protection is None:
             await self._backend.runtime.start(client)
             return
@@ -138,7 +138,7 @@ class Supervisor:
         return group.has_quota.is_set()
 
     def sentence(self, dataset: str) -> str:
-        """Return what the owner should know about the copies on a data set."""
+        """Return what the owner should know about the copies on a dataset."""
         sentences = [self._problems.get(dataset, "")]
         for group in self._groups.values():
             answered = notes.read(group.directory, notes.ANSWERED)
@@ -222,7 +222,7 @@ class Supervisor:
             _log.warning("data set not divided", dataset=group.offer.name, error=str(error))
             self._problems[group.offer.name] = f"the data cannot be divided: {error}"
             cause = str(error) if self._backend.is_simulated else "its owner finds the cause in its status"
-            message = f"data set {group.offer.name} cannot be divided into parts: {cause}."
+            message = f"dataset {group.offer.name} cannot be divided into parts: {cause}."
             outcome = interface.Exited(
                 name, 1, None, reason=reasons.ClusterReason.DATASET_UNAVAILABLE, message=message
             )

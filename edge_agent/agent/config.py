@@ -50,13 +50,13 @@ class KubernetesConfig(pydantic.BaseModel):
     model_config = pydantic.ConfigDict(extra="forbid", frozen=True)
 
     namespace: str = ""
-    """The namespace of data sets, policies and clients; empty: POD_NAMESPACE, else hanse."""
+    """The namespace of datasets, policies and clients; empty: POD_NAMESPACE, else hanse."""
     client_image: str = ""
     """The image of clients whose training names none; empty: HANSE_CLIENT_IMAGE."""
     pod: str = ""
     """This agent's pod, which `hanse leave` labels; empty: POD_NAME."""
     agent_image: str = ""
-    """This agent's image, which also copies data sets from buckets; empty: HANSE_AGENT_IMAGE."""
+    """This agent's image, which also copies datasets from buckets; empty: HANSE_AGENT_IMAGE."""
     node_selector: dict[str, str] = pydantic.Field(default_factory=dict)
     """The labels of nodes on which clients may run; empty: all nodes."""
     tolerations: tuple[Toleration, ...] = ()
@@ -156,7 +156,7 @@ class AgentConfig(pydantic.BaseModel):
     client_log: pathlib.Path | None = None
     """The log file of clients that are processes; empty: one for each in the state directory."""
     client_files: pathlib.Path | None = None
-    """In a simulation: where the files that a ClientApp writes are copied, if its data set names no place."""
+    """In a simulation: where the files that a ClientApp writes are copied, if its dataset names no place."""
     gate_log: pathlib.Path | None = None
     """The log file of a gate that is a process; empty: one in the state directory."""
     owner_report: pathlib.Path | None = None

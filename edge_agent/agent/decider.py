@@ -71,7 +71,7 @@ class Decider:
         if offer is None or offer.unavailable:
             message = offer.unavailable if offer else None
             message = message or (
-                f"{self._cluster} offers no data set {assignment.dataset} now; ask its owner to declare it"
+                f"{self._cluster} offers no dataset {assignment.dataset} now; ask its owner to declare it"
             )
             if offer is not None and offer.pending:
                 return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
@@ -82,7 +82,7 @@ class Decider:
             is_private != self._lifecycle.runs_copies(assignment.uid)
             and assignment in self._lifecycle.list_using_data()
         ):
-            message = f"the privacy of data set {offer.name} has changed; its client is stopped first"
+            message = f"the privacy of dataset {offer.name} has changed; its client is stopped first"
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, "", None, message)
         # 2. The rules decide. The backend and the privacy budget can only restrict their decision.
         now = self._now()

@@ -33,7 +33,7 @@ from federation.wire.capabilities import Capability
 _log = logs.get_logger(__name__)
 
 GREETING_OFFER_BYTES = 16 * 1024
-"""A longer list of data sets follows the welcome. On a slow link it would use up the time for the welcome."""
+"""A longer list of datasets follows the welcome. On a slow link it would use up the time for the welcome."""
 
 MAXIMUM_WAITING_LINES = 2000
 """How many log lines are queued while the hub is unreachable or slow. The oldest are dropped; the log files
@@ -80,14 +80,14 @@ class Sender:
         self._write_lock = asyncio.Lock()
 
     def offer(self, datasets: Sequence[offers.Offer], policies: Sequence[policy.EdgePolicy] = ()) -> None:
-        """Send the offered data sets to the hub, now and in each new session. If there are too many, send the
+        """Send the offered datasets to the hub, now and in each new session. If there are too many, send the
         first ones.
         """
         fitting = offered.that_fit(_describe_offer(dataset, policies) for dataset in datasets)
         if fitting != self._offers:
             if len(fitting) < len(datasets):
                 _log.warning(
-                    "the hub cannot list all data sets with their labels; the last by name are not offered",
+                    "the hub cannot list all datasets with their labels; the last by name are not offered",
                     count=len(datasets) - len(fitting),
                 )
             self._offers, self._offers_changed = fitting, True

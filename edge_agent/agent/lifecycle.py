@@ -9,14 +9,14 @@ A training from start to end:
     -> the client exits with 0: Ended -> the assignment is withdrawn: Gone
 The owner withdraws permission during the training:
     Running -> Decided(Refused) -> (StopClient) Stopping -> the client has ended -> Deciding -> Refused
-The owner changes what the client was started with, such as its data set or its limits:
+The owner changes what the client was started with, such as its dataset or its limits:
     Running -> (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> (StartClient) Running
 A client crashes:
     Running -> Restarting -> after the backoff Preparing -> (StartClient) Running -> ... -> Failed
 A training is suspended and resumed:
     Running -> on hold (StopClient) Stopping -> the client has ended -> Deciding -> Preparing -> Ready
     -> the aggregator has an address (StartClient) Running, with the saved state of the previous client
-The hub gives a uid to another training or data set:
+The hub gives a uid to another training or dataset:
     the assignment is withdrawn, and when it is Gone, a new one begins. Nothing passes from one to the other.
 A client of an earlier agent is still running:
     ClientFound Running -> as above; the app and the certificate are fetched if the client must be restarted
@@ -232,7 +232,7 @@ class _Supplies:
 class _History:
     """What the clients of an assignment have done.
 
-    runs_copies: the last one had a private data set.
+    runs_copies: the last one had a private dataset.
     setup: what the last one was started with, as far as it is known.
     """
 
@@ -344,7 +344,7 @@ class AssignmentStateMachine:
         return uid in self._entries and self._entries[uid].sends_output
 
     def runs_copies(self, uid: str) -> bool:
-        """Whether the client's last start was on a private data set."""
+        """Whether the client's last start was on a private dataset."""
         return uid in self._entries and self._entries[uid].history.runs_copies
 
     def appears_running(self, uid: str) -> bool:
@@ -369,7 +369,7 @@ class AssignmentStateMachine:
         )
 
     def list_using_data(self) -> tuple[Assignment, ...]:
-        """Return the assignments whose clients may have the data set open, ordered by uid."""
+        """Return the assignments whose clients may have the dataset open, ordered by uid."""
         return tuple(
             entry.in_force
             for _, entry in sorted(self._entries.items())

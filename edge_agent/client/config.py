@@ -93,7 +93,7 @@ class ClientConfig(pydantic.BaseModel):
     state_directory: pathlib.Path
     """Survives restarts of this client and is removed with the training."""
     results_directory: pathlib.Path | None = None
-    """Where the data set's owner wants to keep the app's results; None: they are removed with the
+    """Where the dataset's owner wants to keep the app's results; None: they are removed with the
     training.
     """
     files_directory: pathlib.Path | None = None

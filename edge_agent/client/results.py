@@ -1,4 +1,4 @@
-"""Saves an app's results at the edge, in the directory that the data set's owner names.
+"""Saves an app's results at the edge, in the directory that the dataset's owner names.
 
 The client's working directory is removed with the training. So after each message, files that the app wrote
 there and arrays in `context.state` are copied to the owner's directory:
@@ -32,7 +32,7 @@ log = logs.get_logger(__name__)
 FILES, STATE = "files", "state"
 
 SIMULATED_FILE_BYTES = 100_000_000
-"""A simulation leaves out larger files, such as a downloaded data set. Each run would have copies."""
+"""A simulation leaves out larger files, such as a downloaded dataset. Each run would have copies."""
 
 
 class Results:

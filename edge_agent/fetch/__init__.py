@@ -1,4 +1,4 @@
-"""Copies a data set from an S3 bucket into a volume that clients mount. It runs in a separate pod.
+"""Copies a dataset from an S3 bucket into a volume that clients mount. It runs in a separate pod.
 
 Only this pod has the owner's Secret and access to the storage. `storage` lists and reads the bucket, `disk`
 writes the objects. Start reading in `__main__`.

@@ -26,7 +26,7 @@ meanwhile.
 """
 CONNECT_SECONDS = 10.0
 MAXIMUM_OBJECTS = 500_000
-"""Object names are held in memory. Larger data sets should use archives."""
+"""Object names are held in memory. Larger datasets should use archives."""
 MAXIMUM_NAME_BYTES = 255
 """The limit for one part of a path on common file systems."""
 

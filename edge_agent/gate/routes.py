@@ -64,9 +64,9 @@ class Route(pydantic.BaseModel):
     approval: Annotated[str, pydantic.Field(pattern=r"^[0-9a-f]{64}$")] | None = None
     """All routes with this approval, also earlier ones, share the bound of their replies."""
     privacy: budget.PrivateTraining | None = None
-    """Set for a private data set, always together with `release`."""
+    """Set for a private dataset, always together with `release`."""
     examples: int | None = None
-    """The data set's declared count, for a route that filters."""
+    """The dataset's declared count, for a route that filters."""
     masks: Masks | None = None
     run_config: str | None = None
     """Of a route with masks, whose members must all have the same, or with attestation."""

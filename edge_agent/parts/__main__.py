@@ -1,4 +1,4 @@
-"""Divides a data set: `python -m edge_agent.parts --order FILE`."""
+"""Divides a dataset: `python -m edge_agent.parts --order FILE`."""
 
 from __future__ import annotations
 

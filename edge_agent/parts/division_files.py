@@ -1,4 +1,4 @@
-"""The two files between the agent and the process that divides a data set: a request and a summary.
+"""The two files between the agent and the process that divides a dataset: a request and a summary.
 
 The agent imports only this module, so it does not load the readers of tables.
 """

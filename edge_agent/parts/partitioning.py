@@ -1,4 +1,4 @@
-"""Divides the directory of a data set.
+"""Divides the directory of a dataset.
 
 Each file is shared, or a person's, or a table. Any other file is refused, because its person
 is unknown. Hidden files are left out.

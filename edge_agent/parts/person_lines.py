@@ -16,7 +16,7 @@ from pathlib import Path, PurePosixPath
 from edge_agent.parts import table_parts
 
 FILE = ".hanse-persons.jsonl"
-"""No file of the data set has this name, because hidden files are left out."""
+"""No file of the dataset has this name, because hidden files are left out."""
 
 
 class Persons:

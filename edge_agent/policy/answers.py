@@ -6,7 +6,7 @@ from edge_agent.policy import decision
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import release_words, sentences
 
-_MODEL = "Even an honest model can reveal something about a person. Only a private data set limits that."
+_MODEL = "Even an honest model can reveal something about a person. Only a private dataset limits that."
 _CODE = "the app's code and its packages"
 _NEIGHBOURS = (
     "An app that is written to leak can also signal rows to another training on the same node, by load or, "
@@ -70,7 +70,7 @@ def _with_noise(allowed: decision.Allowed, terms: budget.PrivateTraining) -> lis
 
 def _compare_with_data(most_bytes: int, dataset_bytes: int | None, examples: int | None) -> str:
     if dataset_bytes:
-        dataset_size = f"the whole data set ({sentences.size(dataset_bytes)})"
+        dataset_size = f"the whole dataset ({sentences.size(dataset_bytes)})"
         if most_bytes >= dataset_bytes:
             return f". That is room for {dataset_size}"
         return f". That is {max(most_bytes / dataset_bytes, 0.001):.1%} of {dataset_size}, or less"

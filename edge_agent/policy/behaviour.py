@@ -37,7 +37,7 @@ class Part:
 PARTS = (
     Part("purpose", "Purpose", "not stated"),
     Part("creator", "Creator", "not recorded"),
-    Part("dataset", "Data set"),
+    Part("dataset", "Dataset"),
     Part("app_digest", "App", "installed in the image", is_verbatim=True),
     Part("client_app", "ClientApp", is_verbatim=True),
     Part("predictor", "Predictor", is_verbatim=True),

@@ -189,14 +189,13 @@ def check_minimum_examples(request: Request, minimum: int, section: str) -> Find
     if request.declared_examples is None:
         return Finding(
             _Reason.TOO_FEW_EXAMPLES,
-            f"{demand}, and data set {request.dataset} declares none; "
-            "its owner can set spec.declare.examples",
+            f"{demand}, and dataset {request.dataset} declares none; its owner can set spec.declare.examples",
         )
     if request.declared_examples >= minimum:
         return None
     return Finding(
         _Reason.TOO_FEW_EXAMPLES,
-        f"{demand}, and data set {request.dataset} has {request.declared_examples}; "
+        f"{demand}, and dataset {request.dataset} has {request.declared_examples}; "
         f"ask its owner to lower {section}.minimumExamples or to add data",
     )
 

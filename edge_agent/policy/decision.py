@@ -33,7 +33,7 @@ class Request:
     rounds: 0 if the training does not state them.
     requests, limits: Kubernetes quantities by resource name (cpu, memory, nvidia.com/gpu, ...).
     privacy: the training's spec.privacy, as received.
-    declared_examples: of the data set; None if not declared.
+    declared_examples: of the dataset; None if not declared.
     use: the rules are about the training that made the model, also where its model is used.
     signatures: of the app, unchecked. None for a model that is not at the edge yet: it can only arrive with
         an evaluation, which has them.
@@ -104,7 +104,7 @@ class Allowed:
     egress_rule: the policy and the rule that set the daily limit, if that is another rule.
     higher_limits: policy, rule and bytes of the other daily limits, which other trainings can use up.
     trusts_trainer: the rule trusts the app to clip each person's change.
-    privacy: set by `private_data` for a private data set.
+    privacy: set by `private_data` for a private dataset.
     other_rules: those that select the training too, so that their protections hold.
     verdict, is_approved_by_name: the owner's approval, if the rule needs one.
     hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.

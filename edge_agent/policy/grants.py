@@ -113,7 +113,7 @@ def _add_masks(request: Request, binding: Sequence[rules.Rule], decided: Decisio
         masks = dataclasses.replace(masks, known_members=rule.known_members, known_keys=keys)
     if not request.declared_examples:
         message = (
-            f"secure aggregation weights updates by declared examples, and data set {request.dataset} of "
+            f"secure aggregation weights updates by declared examples, and dataset {request.dataset} of "
             f"{request.cluster} declares none; its owner can set spec.declare.examples"
         )
         return Refused(_Reason.TOO_FEW_EXAMPLES, rule.name, message)

@@ -1,4 +1,4 @@
-"""Decides what a training that the policy allows may do with a private data set."""
+"""Decides what a training that the policy allows may do with a private dataset."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def restrict(
 
     available: the budget less what other trainings have spent or will spend, as a cost.
     """
-    title = f"data set {request.dataset} of {request.cluster}"
+    title = f"dataset {request.dataset} of {request.cluster}"
     if protection is None:
         if not allowed.trusts_trainer and (allowed.release is None or allowed.release.epsilon is None):
             return allowed
@@ -65,7 +65,7 @@ def restrict(
     names = tuple(metric.name for metric in protection.privacy.metrics if metric.name in rule.app_metrics)
     return dataclasses.replace(
         allowed,
-        # The minimum is about the whole data set. Each copy reports only the examples of its part.
+        # The minimum is about the whole dataset. Each copy reports only the examples of its part.
         release=rule.model_copy(update={"metric_names": names, "minimum_examples": None}),
         privacy=budget.PrivateTraining(
             privacy=protection.privacy,
@@ -89,7 +89,7 @@ def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
     if terms.has_trainer:
         source = (
             f"Only the app's sum over all persons, with noise, divided by the {terms.divisor:,} that the "
-            "data set declares."
+            "dataset declares."
         )
         caution = (
             "You trust this app as a reviewed trainer: it sees all persons, and the gate cannot check that "
@@ -120,7 +120,7 @@ def _make_default_release(protection: budget.Protection) -> release.Release:
 
 def _find_obstacle(request: decision.Request, epsilon: float, clip_norm: float) -> str:
     if request.use is not decision.Use.TRAINING:
-        return "so no model service may evaluate on it; ask its owner for another data set"
+        return "so no model service may evaluate on it; ask its owner for another dataset"
     if request.processes > 1:
         return "so a client cannot run on several ranks; remove spec.client.processes"
     # The gate would refuse the queries of `hanse datasets compare`. This spares starting the copies.
@@ -167,7 +167,7 @@ def _find_smallest(*texts: object, default: float) -> float:
 
 
 def read_protection(spec: dataset.EdgeDatasetSpec) -> budget.Protection | None:
-    """Return how a data set is protected; None if it is not private."""
+    """Return how a dataset is protected; None if it is not private."""
     if spec.privacy is None:
         return None
     marks = (f"name/{spec.name}", sources.describe(spec.volume).mark)

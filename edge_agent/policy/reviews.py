@@ -70,7 +70,7 @@ def build_approval_request(
 ) -> approvals.ApprovalRequest:
     """Describe a training that waits for the approval which `rule` asks for.
 
-    protection, available: of a private data set, and what is left of its budget.
+    protection, available: of a private dataset, and what is left of its budget.
     """
     warnings = []
     eventual, lacks_keys = decide_with_keys(request, policies, now)

@@ -25,7 +25,7 @@ def denies(request: Request, rule: rules.Rule) -> bool:
 
 
 def applies(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
-    # A Deny rule applies to what it selects by training, data set, image, app or strategy. Limits, privacy
+    # A Deny rule applies to what it selects by training, dataset, image, app or strategy. Limits, privacy
     # and approval select nothing, so a rule with only those denies everything, which is the safe choice for
     # the owner.
     if any(check(request, rule, now) is not None for check in _SELECTORS):
@@ -60,7 +60,7 @@ def describe_denial(request: Request, rule: rules.Rule) -> str:
         else "",
         "certain creators, and trainings without one" if rule.creators is not None else "",
         f"purposes {format_choices([*rule.purposes, 'none'])}" if rule.purposes is not None else "",
-        f"data sets {format_choices(rule.datasets)}" if rule.datasets is not None else "",
+        f"datasets {format_choices(rule.datasets)}" if rule.datasets is not None else "",
         f"images {_format_images(rule.images)}" if rule.images is not None else "",
         f"apps with digest {format_choices(rule.digests)}" if rule.digests is not None else "",
         f"apps signed by {format_choices(rule.signers)}" if rule.signers is not None else "",
@@ -124,7 +124,7 @@ def check_dataset(request: Request, rule: rules.Rule, now: dt.datetime) -> Findi
         return None
     return Finding(
         _Reason.POLICY_DENIED,
-        f"allows data sets {format_choices(rule.datasets)} only, "
+        f"allows datasets {format_choices(rule.datasets)} only, "
         f"not {request.dataset}; ask its owner or use an allowed one",
     )
 

@@ -1,4 +1,4 @@
-"""The kinds of `spec.volume` of a data set, with all that an edge must know of each. Pure."""
+"""The kinds of `spec.volume` of a dataset, with all that an edge must know of each. Pure."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from federation.api import dataset
 
 @dataclasses.dataclass(frozen=True)
 class Source:
-    """Where a data set's files are.
+    """Where a dataset's files are.
 
     mark: names the place in the records of privacy budgets, so it must never change.
     pod_volume: the volume with which a pod mounts it; None if the agent first copies it into a claim.
     resource: kind and name of the object that must exist in the namespace; None if there is none.
     directory: its path on a machine; None if it is no directory there.
-    why_not_mountable: the end of a sentence that begins with the data set; empty if a pod can mount it.
+    why_not_mountable: the end of a sentence that begins with the dataset; empty if a pod can mount it.
     """
 
     mark: str

@@ -19,7 +19,7 @@ from federation.api import release as release_api
 def describe_rules(
     dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None = None
 ) -> tuple[str, ...]:
-    """Return one sentence for each published rule that can allow a training on the data set."""
+    """Return one sentence for each published rule that can allow a training on the dataset."""
     summaries = sorted(
         {
             sentences.bounded(_describe_rule(rule, protection), cluster.MAXIMUM_RULE_CHARACTERS)
@@ -91,7 +91,7 @@ def describe_release(release: release_api.Release | None) -> str:
 
 
 def describe_privacy(protection: budget.Protection, epsilon: str | None, *, has_trainer: bool) -> str:
-    """Describe what leaves a private data set. epsilon: of one training; None for the whole budget."""
+    """Describe what leaves a private dataset. epsilon: of one training; None for the whole budget."""
     privacy = protection.privacy
     sums = "noisy sums of a reviewed trainer" if has_trainer else f"noisy averages of {privacy.parts} parts"
     turns = 1 if has_trainer else len(protection.turns)
@@ -125,7 +125,7 @@ def _describe_rule(rule: rules.Rule, protection: budget.Protection | None) -> st
     if protection is not None:
         leaves = describe_privacy(protection, epsilon, has_trainer=rule.trusts_trainer)
     elif rule.trusts_trainer:
-        leaves = "nothing, because the rule is for private data sets"
+        leaves = "nothing, because the rule is for private datasets"
     parts = [f"{subject} may send {leaves}"]
     if rule.egress_bytes_per_day is not None:
         parts.append(f"up to {sentences.size(rule.egress_bytes_per_day, binary=True)} a day")

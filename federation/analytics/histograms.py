@@ -74,7 +74,7 @@ def answer(context: Context) -> dict[str, Any]:
     except (table_formats.Unreadable, Withheld) as error:
         return {"rows": 0, "problem": str(error)}
     except OSError as error:
-        return {"rows": 0, "problem": f"a file of the data set cannot be read: {error.strerror}"}
+        return {"rows": 0, "problem": f"a file of the dataset cannot be read: {error.strerror}"}
     return counts | {"files": table_files.described(files.left_out, file_list.unused, files.named)}
 
 

@@ -204,7 +204,7 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     is_used = np.ones(len(table), np.bool_) if keeps_all_rows else ~table[table.label].is_gap
     _record_files(table, [len(part) for part in parts], is_used)
     if not is_used.any():
-        raise NoLabel(f"the data set has no row with a value in the column {table.label}; set another label")
+        raise NoLabel(f"the dataset has no row with a value in the column {table.label}; set another label")
     table = table if is_used.all() else table.rows(is_used)
     _remove_kept_columns(table, settings.person)
     if table.label in table.kept and not keeps_all_rows:

@@ -34,7 +34,7 @@ class Settings:
     categories, numbers: columns that the model uses in this way, whatever they look like.
     classes: those that the label may have. positive: of two classes, the one that is looked for.
     replacements: column, old value and new value. An empty new value is a gap.
-    limits: those of the data set's owner.
+    limits: those of the dataset's owner.
     """
 
     label: str = ""

@@ -70,7 +70,7 @@ class Terms(ApiModel):
     use: Annotated[Use, Doc("is what the hub asks for; a service uses the training's model.", _AGENT)] = (
         Use.TRAINING
     )
-    dataset: Annotated[_Text, Doc("is the data set, by spec.name.", _AGENT)]
+    dataset: Annotated[_Text, Doc("is the dataset, by spec.name.", _AGENT)]
     app_digest: Annotated[_Text, Doc("is the app's digest; empty for an app in an image.", _AGENT)] = ""
     client_app: Annotated[_Text, Doc("is module:attribute of an app in an image.", _AGENT)] = ""
     predictor: Annotated[
@@ -117,7 +117,7 @@ class Installed(ApiModel):
 class CheckSettings(ApiModel):
     """What the edge's check of disclosure would get for a training."""
 
-    columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the data set.", _AGENT)] = None
+    columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the dataset.", _AGENT)] = None
     minimum_persons: Annotated[_Text | None, Doc("is its limit of persons, if it sets one.", _AGENT)] = None
     masked: Annotated[
         bool, Doc("is true if the rule demands secure aggregation among known members.", _AGENT)

@@ -90,9 +90,9 @@ class Requirements(ApiModel):
 
 
 class ClusterDataset(StatusModel):
-    """A data set that the cluster offers."""
+    """A dataset that the cluster offers."""
 
-    name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the data set.", Change.BY_HUB)]
+    name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the dataset.", Change.BY_HUB)]
     examples: Annotated[
         meta.BigCount | None, Doc("is the number of examples, if the owner declares it.", Change.BY_HUB)
     ] = None
@@ -183,7 +183,7 @@ class TeamUse(StatusModel):
 class EdgeClusterSummary(StatusModel):
     """The text of print columns, because a column can show only one field."""
 
-    datasets: Annotated[meta.ShortText | None, Doc("is the data sets' names.", Change.BY_HUB)] = None
+    datasets: Annotated[meta.ShortText | None, Doc("is the datasets' names.", Change.BY_HUB)] = None
     trainings: Annotated[
         Annotated[str, Field(max_length=32)] | None,
         Doc("is how many trainings run, of the most allowed, like 2/10.", Change.BY_HUB),
@@ -203,7 +203,7 @@ class EdgeClusterStatus(StatusModel):
     datasets: Annotated[
         tuple[ClusterDataset, ...],
         Field(max_length=256),
-        meta.keyed("are the data sets that the cluster offers.", Change.BY_HUB, "name"),
+        meta.keyed("are the datasets that the cluster offers.", Change.BY_HUB, "name"),
     ] = ()
     agent_labels: Annotated[meta.Labels, Doc("are the labels that the edge reports.", Change.BY_HUB)] = Field(
         default_factory=dict
@@ -253,7 +253,7 @@ class EdgeClusterStatus(StatusModel):
 
     @property
     def has_reported_datasets(self) -> bool:
-        """Whether the agent has ever listed its data sets. The list may be empty."""
+        """Whether the agent has ever listed its datasets. The list may be empty."""
         return "datasets" in self.model_fields_set
 
     @property

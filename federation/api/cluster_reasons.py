@@ -8,7 +8,7 @@ class ClusterReason(Documented):
 
     # decided by the hub
     NOT_SELECTED = "NotSelected", "Its labels do not match spec.clusters.selector."
-    DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the data set."
+    DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the dataset."
     NOT_ACCEPTED = "NotAccepted", "The hub's operator has not approved it yet."
     CA_REPLACED = "CaReplaced", "The hub has replaced its CA, and the owner has to confirm the new one."
     NOT_CONNECTED = (
@@ -49,14 +49,14 @@ class ClusterReason(Documented):
     APP_NOT_ALLOWED = "AppNotAllowed", "The rule does not allow the app's digest or signature."
     STRATEGY_NOT_ALLOWED = "StrategyNotAllowed", "The rule does not allow the training's strategy."
     PRIVACY_INSUFFICIENT = "PrivacyInsufficient", "The training promises less privacy than the rule requires."
-    PRIVACY_BUDGET_EXCEEDED = "PrivacyBudgetExceeded", "The training would exceed the data set's budget."
-    PRIVACY_BUDGET_LOST = "PrivacyBudgetLost", "The edge cannot tell what the data set has spent."
+    PRIVACY_BUDGET_EXCEEDED = "PrivacyBudgetExceeded", "The training would exceed the dataset's budget."
+    PRIVACY_BUDGET_LOST = "PrivacyBudgetLost", "The edge cannot tell what the dataset has spent."
     LIMIT_EXCEEDED = "LimitExceeded", "The training asks for more than the rule's limits."
-    TOO_FEW_EXAMPLES = "TooFewExamples", "The data set has fewer examples than the rule requires."
+    TOO_FEW_EXAMPLES = "TooFewExamples", "The dataset has fewer examples than the rule requires."
     DIGEST_MISMATCH = "DigestMismatch", "The edge received another app than the hub announced."
     DATASET_UNAVAILABLE = (
         "DatasetUnavailable",
-        "The data set's volume is not ready, or cannot be mounted or read.",
+        "The dataset's volume is not ready, or cannot be mounted or read.",
     )
     # the state of the client
     APP_NOT_LOADABLE = (

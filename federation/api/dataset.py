@@ -1,4 +1,4 @@
-"""EdgeDataset: a named data set of an edge, how a client reads it, and what the hub may know about it."""
+"""EdgeDataset: a named dataset of an edge, how a client reads it, and what the hub may know about it."""
 
 from __future__ import annotations
 
@@ -192,12 +192,12 @@ class Disclosure(ApiModel):
 
 
 class EdgeDatasetSpec(ApiModel):
-    """The data set as its owner describes it."""
+    """The dataset as its owner describes it."""
 
     CEL = (
         meta.Rule(
             "!has(self.privacy) || !has(self.results)",
-            "the copies of an app could exchange data through results; leave it out of a private data set",
+            "the copies of an app could exchange data through results; leave it out of a private dataset",
             ".results",
         ),
         meta.Rule(
@@ -210,7 +210,7 @@ class EdgeDatasetSpec(ApiModel):
         ),
     )
 
-    name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the data set.", Change.NEVER)]
+    name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the dataset.", Change.NEVER)]
     volume: Annotated[Volume, Doc("specifies where the data are. Clients mount it read-only.", _NEXT)]
     mount_path: Annotated[
         meta.AbsolutePath, Doc("is the directory in which a client finds the data.", _NEXT)
@@ -282,19 +282,19 @@ RELOAD_ANNOTATION = f"{meta.GROUP}/reload"
 
 
 class EdgeDatasetStatus(ApiModel):
-    """The state of the data set. Only the edge agent writes it."""
+    """The state of the dataset. Only the edge agent writes it."""
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
         Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_AGENT),
     ] = None
     privacy: Annotated[
-        dataset_privacy.PrivacyStatus | None, Doc("is the budget of a private data set.", Change.BY_AGENT)
+        dataset_privacy.PrivacyStatus | None, Doc("is the budget of a private dataset.", Change.BY_AGENT)
     ] = None
     trainings: Annotated[
         Annotated[tuple[Annotated[str, Field(max_length=317)], ...], Field(max_length=MOST_LISTED_TRAININGS)]
         | None,
-        meta.a_set("are the trainings that use the data set now, as NAMESPACE/NAME.", Change.BY_AGENT),
+        meta.a_set("are the trainings that use the dataset now, as NAMESPACE/NAME.", Change.BY_AGENT),
     ] = None
     reloaded: Annotated[
         meta.ShortText | None,
@@ -312,7 +312,7 @@ def read_reload(dataset: EdgeDataset) -> str:
 
 
 class EdgeDataset(meta.Resource):
-    """EdgeDataset is a named data set of an edge and how a client reads it."""
+    """EdgeDataset is a named dataset of an edge and how a client reads it."""
 
     INFO = meta.ResourceInfo(
         kind="EdgeDataset",
@@ -333,5 +333,5 @@ class EdgeDataset(meta.Resource):
     PROTECTIONS = ("columns", "disclosure", "privacy")
 
     kind: Literal["EdgeDataset"] = "EdgeDataset"
-    spec: Annotated[EdgeDatasetSpec, Doc("describes the data set.", Change.ANY_TIME)]
+    spec: Annotated[EdgeDatasetSpec, Doc("describes the dataset.", Change.ANY_TIME)]
     status: Annotated[EdgeDatasetStatus | None, Doc("is written by the edge agent.", Change.BY_AGENT)] = None

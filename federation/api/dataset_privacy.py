@@ -64,7 +64,7 @@ class PrivateMetric(ApiModel):
 
 
 class DatasetPrivacy(ApiModel):
-    """How the persons of a data set are protected."""
+    """How the persons of a dataset are protected."""
 
     CEL = (
         Rule(
@@ -132,7 +132,7 @@ class DatasetPrivacy(ApiModel):
     epsilon: Annotated[
         meta.DecimalText,
         Doc(
-            "is the budget of all trainings together, from 0.01 to 100. Data sets that have or had the same "
+            "is the budget of all trainings together, from 0.01 to 100. Datasets that have or had the same "
             "spec.name or volume share what is spent.",
             _ANY,
         ),
@@ -188,7 +188,7 @@ class DatasetPrivacy(ApiModel):
 
 
 class PrivacyStatus(ApiModel):
-    """The budget of a data set."""
+    """The budget of a dataset."""
 
     spent_epsilon: Annotated[meta.DecimalText, Doc("is what all trainings have spent.", _AGENT)]
     left_epsilon: Annotated[

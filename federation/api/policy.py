@@ -206,7 +206,7 @@ class PolicyAttestation(ApiModel):
 
 
 class Trainer(StrEnum):
-    """Who limits the influence of each person of a private data set, if not the gate."""
+    """Who limits the influence of each person of a private dataset, if not the gate."""
 
     REVIEWED = "Reviewed"
 
@@ -241,8 +241,8 @@ class PolicyPrivacy(ApiModel):
     trainer: Annotated[
         Trainer | None,
         Doc(
-            "trusts the rule's apps to clip each person's change. On a private data set, such an app runs "
-            "once, and the gate adds noise to its sum. Other data sets are refused, and so are trainings "
+            "trusts the rule's apps to clip each person's change. On a private dataset, such an app runs "
+            "once, and the gate adds noise to its sum. Other datasets are refused, and so are trainings "
             "under release.filters. The rule needs apps, and images without *. Without this field, copies of "
             "the app run.",
             _ANY,
@@ -281,7 +281,7 @@ class Limits(ApiModel):
     ] = None
     minimum_examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
-        Doc("is how many examples a data set must have at least.", _ANY),
+        Doc("is how many examples a dataset must have at least.", _ANY),
     ] = None
     replicas: Annotated[
         Annotated[int, Field(ge=1, le=1000)] | None,
@@ -411,7 +411,7 @@ class PolicyRule(ApiModel):
     ] = None
     datasets: Annotated[
         Annotated[tuple[meta.DnsLabel, ...], Field(max_length=256)] | None,
-        meta.a_set("are the data sets that match, by spec.name; without it, all.", _ANY),
+        meta.a_set("are the datasets that match, by spec.name; without it, all.", _ANY),
     ] = None
     apps: Annotated[AppsRule | None, Doc("specifies which apps match; without it, all.", _ANY)] = None
     images: Annotated[
@@ -459,7 +459,7 @@ class PolicyRule(ApiModel):
             "lets Kueue decide when clients run. Without Kueue they run at once, and the policy's status "
             "says QueueIgnored. An edge on a single machine refuses the training. "
             "If several rules with a queue allow a training, the first by the names of "
-            "policy and rule applies. A change moves clients when they wait. For a private data set, one Job "
+            "policy and rule applies. A change moves clients when they wait. For a private dataset, one Job "
             "holds the quota of all copies with pods that are never scheduled. That does not work beside a "
             "LocalQueue named default.",
             _ANY,

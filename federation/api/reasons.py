@@ -132,7 +132,7 @@ class TrainingReason(Documented):
     )
     NO_SUCH_DATASET = (
         "NoSuchDataset",
-        "No cluster offers the data set. Compare spec.dataset with `hanse clusters list`.",
+        "No cluster offers the dataset. Compare spec.dataset with `hanse clusters list`.",
     )
     NO_CLUSTER_SELECTED = (
         "NoClusterSelected",
@@ -463,8 +463,8 @@ class EdgeDatasetCondition(Documented):
     """Types of `EdgeDataset.status.conditions`."""
 
     AVAILABLE = "Available", "The volume exists and can be mounted read-only."
-    IN_USE = "InUse", "A client reads the data set now."
-    CONNECTED = "Connected", "The agent is connected to the hub, so that trainings can use the data set."
+    IN_USE = "InUse", "A client reads the dataset now."
+    CONNECTED = "Connected", "The agent is connected to the hub, so that trainings can use the dataset."
 
 
 class EdgeDatasetReason(Documented):
@@ -482,7 +482,7 @@ class EdgeDatasetReason(Documented):
         "FetchFailed",
         "The objects cannot be copied from their bucket; the message has the next step. Hanse tries again.",
     )
-    INVALID_SPEC = "InvalidSpec", "The agent cannot read the spec, so it does not offer the data set."
+    INVALID_SPEC = "InvalidSpec", "The agent cannot read the spec, so it does not offer the dataset."
     NAME_TAKEN = "NameTaken", "An older EdgeDataset of this cluster has the same spec.name."
     TRAINING_RUNS = "TrainingRuns", "The client of at least one training has mounted it."
     NO_TRAINING = "NoTraining", "No training uses it now."

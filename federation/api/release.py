@@ -115,7 +115,7 @@ class Release(ApiModel):
         Field(max_length=64),
         meta.a_set(
             "are the metrics that may leave, each as one number; lists never do. num-examples is always "
-            "sent, and is the data set's spec.declare.examples.",
+            "sent, and is the dataset's spec.declare.examples.",
             _ANY,
         ),
     ] = ("accuracy", "loss")
@@ -128,7 +128,7 @@ class Release(ApiModel):
     minimum_examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc(
-            "is how many examples the data set must declare for anything to leave. A reply for which the app "
+            "is how many examples the dataset must declare for anything to leave. A reply for which the app "
             "reports fewer is stopped too.",
             _ANY,
         ),
@@ -151,9 +151,9 @@ class Release(ApiModel):
     epsilon: Annotated[
         _Positive | None,
         Doc(
-            "is the most that one training spends of a private data set's budget; without it, all. On such a "
-            "data set, clipNorm (default: 0.1) limits the change of each copy, or for a reviewed trainer of "
-            "each person. Other data sets are refused.",
+            "is the most that one training spends of a private dataset's budget; without it, all. On such a "
+            "dataset, clipNorm (default: 0.1) limits the change of each copy, or for a reviewed trainer of "
+            "each person. Other datasets are refused.",
             _ANY,
         ),
     ] = None

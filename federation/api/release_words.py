@@ -15,18 +15,18 @@ NOTICES: Mapping[str, str] = {
     api.Notice.CLIPPED: "updates reach release.clipNorm, which scales larger ones down",
     api.Notice.INTEGERS_CLIPPED: "release.integerClipNorm may hold back integer arrays, such as counters",
     api.Notice.NOISE_ADDED: (
-        "the data set is private, so the change of each copy or person is clipped (by default to a norm of "
+        "the dataset is private, so the change of each copy or person is clipped (by default to a norm of "
         "0.1) and their average gets noise"
     ),
-    api.Notice.COUNTERS_UNCHANGED: "integer arrays, such as counters, do not change on a private data set",
+    api.Notice.COUNTERS_UNCHANGED: "integer arrays, such as counters, do not change on a private dataset",
     api.Notice.ROUNDED: "most values of an update are unchanged after release.roundTo",
     api.Notice.METRICS_WITHHELD: "the release withholds all metrics",
     api.Notice.METRICS_POSTPONED: "the release withholds all metrics until the last round",
     api.Notice.PRIVATE_METRICS_WITHHELD: (
-        "no metric leaves, because the data set's spec.privacy.metrics lists none, or none of "
+        "no metric leaves, because the dataset's spec.privacy.metrics lists none, or none of "
         "release.metricNames"
     ),
-    api.Notice.PRIVATE_METRICS_POSTPONED: "the data set is private, and metrics leave only in the last round",
+    api.Notice.PRIVATE_METRICS_POSTPONED: "the dataset is private, and metrics leave only in the last round",
     api.Notice.METRICS_NEED_ROUNDS: (
         "the release withholds all metrics, because the training states no last round (num-server-rounds)"
     ),
@@ -97,7 +97,7 @@ def describe(
     if release is None:
         return ["Everything that the app sends leaves: arrays, metrics and error texts."]
     lines = [*_arrays(release), _metrics(release, states_rounds)]
-    lines.append("The example count is the one that the data set declares.")
+    lines.append("The example count is the one that the dataset declares.")
     if release.minimum_examples:
         lines.append(f"Nothing leaves with fewer than {release.minimum_examples:,} examples.")
     if release.filters:

@@ -203,7 +203,7 @@ class ModelServiceSpec(ApiModel):
     clusters: Annotated[
         ServingClusters | None,
         Doc(
-            "selects edges that serve the model to their own users. They need the training's data set, and a "
+            "selects edges that serve the model to their own users. They need the training's dataset, and a "
             "rule of the owner's EdgePolicy with `serve: Allow`. Each edge applies rollout to a newer model, "
             "with metrics of its own data. steps, tls and allowedNamespaces do not apply to edges. Without "
             "clusters, no edge serves.",
@@ -268,7 +268,7 @@ class ModelInService(ApiModel):
     client_image: Annotated[Image | None, Doc("is the image of its training's clients.", Change.BY_HUB)] = (
         None
     )
-    dataset: Annotated[meta.DnsLabel | None, Doc("is its training's data set.", Change.BY_HUB)] = None
+    dataset: Annotated[meta.DnsLabel | None, Doc("is its training's dataset.", Change.BY_HUB)] = None
     app_digest: Annotated[
         meta.Digest | None, Doc("is the SHA-256 of its training's packed app.", Change.BY_HUB)
     ] = None

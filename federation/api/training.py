@@ -731,7 +731,7 @@ class DifferentialPrivacy(ApiModel):
     ] = None
     delta: Annotated[
         meta.Fraction | None,
-        Doc("has no effect, and no edge checks it. A private data set uses its own delta.", Change.NEVER),
+        Doc("has no effect, and no edge checks it. A private dataset uses its own delta.", Change.NEVER),
     ] = None
     noise_multiplier: Annotated[
         meta.DecimalText | None,
@@ -740,7 +740,7 @@ class DifferentialPrivacy(ApiModel):
     clipping_norm: Annotated[
         meta.DecimalText | None,
         Doc(
-            "is the L2 norm that updates are clipped to. It has an effect only on a private data set.",
+            "is the L2 norm that updates are clipped to. It has an effect only on a private dataset.",
             Change.NEVER,
         ),
     ] = None
@@ -771,7 +771,7 @@ class Privacy(ApiModel):
             "So the hub learns only the average of the model's "
             "arrays, and the sum of other arrays and of those in replies to queries. The members are "
             f"the {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS} clusters that are connected at the start. All get "
-            "the same model and config. Updates are weighted by each data set's spec.declare.examples. That "
+            "the same model and config. Updates are weighted by each dataset's spec.declare.examples. That "
             "count and metrics are not masked. A value takes 8 bytes; in float32 arrays of 16,384 values or "
             "more it takes 4, and may change by 64 in a round.",
             Change.NEVER,
@@ -921,7 +921,7 @@ class FederatedTrainingSpec(ApiModel):
         StrategySpec | None,
         Doc("defines the ServerApp of an app that has only a ClientApp.", Change.BUT_ROUNDS),
     ] = None
-    dataset: Annotated[meta.DnsLabel, Doc("is the data set that an edge must offer, by name.", Change.NEVER)]
+    dataset: Annotated[meta.DnsLabel, Doc("is the dataset that an edge must offer, by name.", Change.NEVER)]
     purpose: Annotated[
         Annotated[str, Field(min_length=1, max_length=MAXIMUM_PURPOSE_CHARACTERS)] | None,
         Doc(
@@ -1337,7 +1337,7 @@ def read_status(stored: object) -> FederatedTrainingStatus:
 
 
 class FederatedTraining(meta.Resource):
-    """FederatedTraining trains one model on the edge clusters that have a data set."""
+    """FederatedTraining trains one model on the edge clusters that have a dataset."""
 
     model_config = ConfigDict(title="FederatedTraining")
     CEL = (

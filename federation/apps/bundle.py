@@ -158,7 +158,7 @@ def about_file_in(error: str, directory: pathlib.Path) -> str:
                 if _is_data(name, data_at):
                     return (
                         f"{shown(name)} is not packed, because of data-at in [tool.hanse]; "
-                        "put it into each edge's data set, or for the server into spec.server.data"
+                        "put it into each edge's dataset, or for the server into spec.server.data"
                     )
                 return f"{shown(name)} exists but is not packed, because {_why_left_out(path, name)}"
     return ""

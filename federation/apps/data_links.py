@@ -39,7 +39,7 @@ def create(app: pathlib.Path, data_at: str, node_config: Mapping[str, Any]) -> l
         source /= place.name
     if not source.is_absolute() or not source.exists():
         raise errors.InvalidProject(
-            f"the app reads its data at {data_at}, and the data set has no {source.name}; correct {SETTING}, "
+            f"the app reads its data at {data_at}, and the dataset has no {source.name}; correct {SETTING}, "
             f"or `{NODE_CONFIG_KEY}` in spec.nodeConfig of the EdgeDataset"
         )
     if source.is_file() and not names_file:
@@ -55,7 +55,7 @@ def _link(source: pathlib.Path, place: pathlib.Path, app: pathlib.Path) -> list[
     if os.path.lexists(place):
         # Otherwise the app would train on its own file, and say nothing.
         raise errors.InvalidProject(
-            f"both the app and the data set have {place.relative_to(app)}; remove it from the app, or "
+            f"both the app and the dataset have {place.relative_to(app)}; remove it from the app, or "
             f"correct {SETTING}"
         )
     place.parent.mkdir(parents=True, exist_ok=True)

@@ -88,7 +88,7 @@ def activate_or_exit() -> None:
 
 
 def _is_online() -> bool:
-    """A simulation says so for an app that downloads a data set. The environment cannot be its cache then."""
+    """A simulation says so for an app that downloads a dataset. The environment cannot be its cache then."""
     return os.environ.get(OFFLINE_VARIABLE) == "0"
 
 
@@ -107,9 +107,9 @@ def _refuse_replaced_modules(app: pathlib.Path, packages: pathlib.Path) -> None:
 
 
 def _link_datasets(app: pathlib.Path, files: pathlib.Path) -> set[pathlib.Path]:
-    """Link the directory of each declared data set, and return these directories.
+    """Link the directory of each declared dataset, and return these directories.
 
-    `datasets` before 3.3 does not count a link as a file, but follows one to the data set's directory.
+    `datasets` before 3.3 does not count a link as a file, but follows one to the dataset's directory.
     """
     from federation.apps import lock  # not before `activate`, which may replace what it imports
 

@@ -6,7 +6,7 @@ no path of a machine, so the digest does not depend on a mirror.
 
 A *variant* has the packages for one Python, with or without the libraries for GPUs. The first is in
 `packages`, where other tools and older releases read it. Each further one is in `[tool.hanse]`, and
-lists how it differs from the last variant for GPUs before it. A data set's files are declared files below its
+lists how it differs from the last variant for GPUs before it. A dataset's files are declared files below its
 name, which is where `load_dataset` looks first.
 
 A *blob* is one wheel or file, stored under its SHA-256. Hubs and edges read locks of all users, so `parse`
@@ -113,7 +113,7 @@ class Lock:
 
     python: as `3.11`. inputs: a hash of what `pyproject.toml` asked for; it shows a stale lock.
 
-    python, machines, packages: of the first variant. files: also those of the data sets.
+    python, machines, packages: of the first variant. files: also those of the datasets.
     """
 
     python: str

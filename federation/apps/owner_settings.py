@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from typing import Final
 
 RESERVED_PREFIX: Final = "hanse."
-"""Only the agent sets a key that begins so. It ignores such a key in the nodeConfig of a data set."""
+"""Only the agent sets a key that begins so. It ignores such a key in the nodeConfig of a dataset."""
 COLUMNS: Final = "hanse.columns"
 """`spec.columns` of the EdgeDataset, as JSON."""
 MASKED: Final = "hanse.masked"

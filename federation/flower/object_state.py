@@ -31,7 +31,7 @@ from federation.flower import messages as flower_messages
 from federation.wire import codec, digests, npy
 
 MAXIMUM_OBJECTS = 100_000
-"""The most objects of one strategy that are examined. A strategy with more contains a data set, and examining
+"""The most objects of one strategy that are examined. A strategy with more contains a dataset, and examining
 it would stop the training.
 """
 

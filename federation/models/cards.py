@@ -78,7 +78,7 @@ class Card(TypedDict, total=False):
     base_models: the commit of each pretrained model in that lock, by its name.
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
-        for a private data set.
+        for a private dataset.
     Units: examples are those that a cluster reported for its last round.
     lineage: see `model_versions.Lineage`.
     """

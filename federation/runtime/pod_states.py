@@ -278,7 +278,7 @@ def _waiting(pod: Object, waiting: Object, events: Sequence[Object]) -> State:
         return Waiting(
             VOLUME_NOT_MOUNTED,
             f"A volume cannot be mounted: {_shorten(str(mount.get('message') or ''))} Check that the claim "
-            "or path of the data set exists on this cluster.",
+            "or path of the dataset exists on this cluster.",
         )
     sandbox = _last(events, {"FailedCreatePodSandBox"})
     if sandbox is not None:
@@ -439,7 +439,7 @@ def _requests(pod: Object) -> Mapping[str, str]:
 def _claim_step(labels: Mapping[str, str]) -> str:
     if labels.get("app.kubernetes.io/component") == "aggregator":
         return "The hub creates its own claim for models again. Create any other claim yourself."
-    return "Create it, or correct the data set that names it."
+    return "Create it, or correct the dataset that names it."
 
 
 def _unschedulable(message: str, requests: Mapping[str, str], labels: Mapping[str, str]) -> Waiting:

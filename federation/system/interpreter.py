@@ -44,7 +44,7 @@ def has_imported_any(packages: Path) -> bool:
 def fork_by_default() -> None:
     """Let an app's workers start on Linux as they did before Python 3.14, so that all edges behave alike.
 
-    The new default pickles a DataLoader's data set, and runs a script's top level again in the workers.
+    The new default pickles a DataLoader's dataset, and runs a script's top level again in the workers.
     """
     if sys.version_info >= (3, 14) and sys.platform == "linux":
         import multiprocessing

@@ -32,7 +32,7 @@ CATALOGUE: Mapping[str, str] = MappingProxyType(
         LOGGER: "the module that wrote the line",
         TRAINING: "NAMESPACE/NAME of a FederatedTraining",
         CLUSTER: "name of an EdgeCluster",
-        DATASET: "name of a data set, as edges offer it",
+        DATASET: "name of a dataset, as edges offer it",
         ROUND: "number of the round, from 1",
         "trace_id": "id of the round's trace, 32 hexadecimal digits; only if traces are written",
         "calls": "number of a ServerApp's calls that its journal answered",

@@ -132,7 +132,7 @@ class AggregatorIdentity(_Named):
 
 @dataclass(frozen=True, slots=True)
 class ClientIdentity(_Named):
-    """The client process of one training, for one data set of one cluster."""
+    """The client process of one training, for one dataset of one cluster."""
 
     kind: ClassVar[Kind] = "client"
     trust_domain: str

@@ -1,4 +1,4 @@
-"""The hub's assignments as Python values. There is one Assignment for each training and data set.
+"""The hub's assignments as Python values. There is one Assignment for each training and dataset.
 
 An edge does not trust its hub. So the agent works only with the type `Checked`, and only `check` returns one.
 Each field declares its check. This module cannot be imported if one does not.
@@ -109,7 +109,7 @@ class Assignment:
             _UID,
             OnChange.NEW_ASSIGNMENT,
             Harmless(
-                "It names files and objects. The budget belongs to the data set, whatever the training's uid."
+                "It names files and objects. The budget belongs to the dataset, whatever the training's uid."
             ),
         ),
     ]
@@ -156,7 +156,7 @@ class Assignment:
         Declaration(
             fields.check_integer,
             OnChange.DECIDE_AGAIN,
-            Harmless("It only repeats the same client. A private data set's copies ignore it."),
+            Harmless("It only repeats the same client. A private dataset's copies ignore it."),
         ),
     ] = training_api.DEFAULT_MAXIMUM_RESTARTS
     on_hold: Annotated[

@@ -146,7 +146,7 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
         "and this side {our_oldest} to {our_newest}; update the older of the two",
     ),
     Reason.UNKNOWN_ASSIGNMENT: Entry(
-        "NOT_FOUND", "cluster {cluster} has no assignment for training {training} and data set {dataset}"
+        "NOT_FOUND", "cluster {cluster} has no assignment for training {training} and dataset {dataset}"
     ),
     Reason.UNKNOWN_BUNDLE: Entry(
         "NOT_FOUND", "no app bundle {digest} belongs to an assignment of cluster {cluster}"

@@ -238,7 +238,7 @@ class ControlServicer:
         raise NotImplementedError('Method not implemented!')
 
     def IssueClientCertificate(self, request, context):
-        """Returns a certificate for a client process of this cluster, for one training and data set.
+        """Returns a certificate for a client process of this cluster, for one training and dataset.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -27,7 +27,7 @@ more.
 """
 
 MAX_REASON_CHARACTERS = 2000
-"""The most characters of the reason of an error reply. An exception's text may contain a whole data set."""
+"""The most characters of the reason of an error reply. An exception's text may contain a whole dataset."""
 
 MAX_HELD_ARRAYS = 65_536
 """The most digests in one ClientHello. With 34 bytes each they have 2.2 MB, so a hello stays below
@@ -41,10 +41,10 @@ and JSON triples the size of text that is not ASCII. An agent may use 512 MiB of
 """
 
 MAX_OFFERED_DATASETS = 256
-"""The most data sets that one edge offers: as many as fit into an EdgeCluster's status."""
+"""The most datasets that one edge offers: as many as fit into an EdgeCluster's status."""
 
 MAX_OFFERED_BYTES = 512 * 1024
-"""Of all data sets that one edge offers, labels included. Kubernetes stores each label's key twice, in the
+"""Of all datasets that one edge offers, labels included. Kubernetes stores each label's key twice, in the
 status and in managedFields, and takes at most 1.5 MiB of an object."""
 
 MAX_REPORT_BYTES = 16 * 1024 * 1024

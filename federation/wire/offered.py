@@ -1,4 +1,4 @@
-"""Which of an edge's data sets its hub can list."""
+"""Which of an edge's datasets its hub can list."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from federation.wire import limits
 def that_fit(datasets: Iterable[pb.OfferedDataset]) -> list[pb.OfferedDataset]:
     """Return the first ones by name that the status of an EdgeCluster can hold together.
 
-    Published rules get only the space that remains, so they never displace a data set.
+    Published rules get only the space that remains, so they never displace a dataset.
     """
     fitting, space = list[pb.OfferedDataset](), limits.MAX_OFFERED_BYTES
     by_name = sorted(datasets, key=lambda dataset: dataset.name)[: limits.MAX_OFFERED_DATASETS]

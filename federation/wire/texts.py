@@ -1,7 +1,7 @@
 """Shortens the texts for users in a message, so that it fits into one gRPC message.
 
 A receiver ends the session if a message is too long. The sender would then reconnect and send the same
-message again, for ever. Some texts come from apps: an exception may contain a whole data set.
+message again, for ever. Some texts come from apps: an exception may contain a whole dataset.
 """
 
 from __future__ import annotations

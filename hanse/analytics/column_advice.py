@@ -1,4 +1,4 @@
-"""Looks at the first rows of a data set, and proposes `spec.columns` to its owner. Nothing leaves."""
+"""Looks at the first rows of a dataset, and proposes `spec.columns` to its owner. Nothing leaves."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def examine(
 def confirm_person(
     directory: Path, node_config: Mapping[str, object], declared: dataset.Columns, proposed: str
 ) -> str:
-    """Return spec.columns.person for a data set from another person's file; empty to let the edge choose.
+    """Return spec.columns.person for a dataset from another person's file; empty to let the edge choose.
 
     The edge must count no more persons than without the file. So the proposed column counts only if the edge
     would choose it too. And the file's list of allowed columns must not hide the column that it would choose.

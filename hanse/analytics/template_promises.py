@@ -42,7 +42,7 @@ _TRUST: Final = (
     "So approve it only for partners whom you would trust with {data}.",
 )
 _PROTECTION: Final = (
-    "Only a private data set (spec.privacy) protects against such a partner. Secure aggregation and a "
+    "Only a private dataset (spec.privacy) protects against such a partner. Secure aggregation and a "
     "`release` do not."
 )
 _NOT_PRIVATE: Final = {
@@ -87,7 +87,7 @@ _UNDER_MASKS: Final = (
 )
 _TRAINER: Final = (
     "It limits each person's influence, and returns only sums over all persons: of the model's changes, "
-    "and of its metrics. Only the noise of a private data set makes these sums safe."
+    "and of its metrics. Only the noise of a private dataset makes these sums safe."
 )
 _EARLIER_LEAKS: Final = {
     "tabular": "Its sums for the model can show the whole row of a person who has a rare class, category, "
@@ -169,7 +169,7 @@ def describe_unbound(request: approvals.ApprovalRequest) -> list[str]:
     columns = request.check.columns if request.check else None
     if columns is None or (columns.allow is None and not columns.deny):
         return []
-    return ["spec.columns of your data set does not bind this app. It can read every column."]
+    return ["spec.columns of your dataset does not bind this app. It can read every column."]
 
 
 def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
@@ -204,7 +204,7 @@ def _describe_columns(template: str, settings: table_settings.Settings, plan: pl
         return f"It uses only the columns {_list(sorted(limits.allowed - unused)) or '(none)'}."
     if unused:
         return f"It uses all columns except {_list(sorted(unused))}."
-    return "It uses all columns, because your data set lists none in spec.columns."
+    return "It uses all columns, because your dataset lists none in spec.columns."
 
 
 def _list_named_columns(
@@ -226,7 +226,7 @@ def _mark_personal(columns: set[str]) -> list[str]:
         return []
     return [
         f"Warning: it may use {_list(personal)}, where Hanse suspects names, addresses or numbers of "
-        "persons. spec.columns.deny of your data set prevents that."
+        "persons. spec.columns.deny of your dataset prevents that."
     ]
 
 
@@ -247,12 +247,12 @@ def _describe_denied(needed: list[str], limits: Limits) -> list[str]:
     denied = [name for name in needed if not limits.permits(name)]
     if not denied:
         return []
-    return [f"Your data set does not allow {_list(denied)}, so this edge will refuse."]
+    return [f"Your dataset does not allow {_list(denied)}, so this edge will refuse."]
 
 
 def _describe_private_data(template: str) -> str:
     if template in _NOT_PRIVATE:
-        return f"Your data set is private. {_NOT_PRIVATE[template]} The training will have no result."
+        return f"Your dataset is private. {_NOT_PRIVATE[template]} The training will have no result."
     return "The gate's noise protects the persons, so the check applies no limit."
 
 
@@ -265,7 +265,7 @@ def _find_minimum(template: str, limits: Limits) -> int:
 def _describe_guard(template: str, limits: Limits) -> str:
     minimum = _find_minimum(template, limits)
     if minimum == 1:
-        return "Your data set lowers its limit to 1 person, so names and values of single persons can leave."
+        return "Your dataset lowers its limit to 1 person, so names and values of single persons can leave."
     if template == "text":  # its model can repeat a name that one person has
         return f"It trains only on the texts of {minimum} or more persons. It does not anonymise the texts."
     caveat = "" if limits.person else "; without spec.columns.person, it guesses who a person is"
@@ -350,7 +350,7 @@ def _describe_persons(
         return f"Persons are counted by your column {settings.limits.person}, which must exist."
     if template == "images":
         return (
-            "Your data set has no spec.columns.person. DICOM files count by their patient's id, and each "
+            "Your dataset has no spec.columns.person. DICOM files count by their patient's id, and each "
             f"other image counts as a person. So a folder with {minimum} images of one person is a class"
             + (", and its name leaves." if sends_names else ".")
         )

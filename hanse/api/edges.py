@@ -82,7 +82,7 @@ class Edge:
             session.run(joining.join, request, timeout=time_spans.seconds(timeout), skip_checks=skip_checks)
 
     def leave(self, *, timeout: float | str = "2m") -> None:
-        """Tell the hub, and delete the agent and its clients. Data sets, policies and the audit log stay."""
+        """Tell the hub, and delete the agent and its clients. Datasets, policies and the audit log stay."""
         with calls.session(self._cluster) as session:
             seconds, plan = time_spans.seconds(timeout), session.run(leaving.plan, self._namespace)
             for line in plan.lines(self._namespace):
@@ -164,7 +164,7 @@ class Edge:
                 access.run(session, self._namespace, halts.halt)
 
     def reload(self, dataset: str) -> None:
-        """Make all clients read a data set again. It returns when no client has the earlier data open."""
+        """Make all clients read a dataset again. It returns when no client has the earlier data open."""
         with calls.session(self._cluster) as session:
             access.run(session, self._namespace, reloads.reload, dataset)
 
@@ -186,7 +186,7 @@ class Edge:
 
         policies: files or directories with your manifests (default: those on the edge).
         hub: the hub's name, if a rule names hubs.
-        examples: how many the data set has (default: as it declares).
+        examples: how many the dataset has (default: as it declares).
         """
         with calls.session(self._cluster) as session:
             return policy_trials.run(
@@ -201,7 +201,7 @@ class Edge:
             )
 
     def budgets(self) -> Table:
-        """Return a row for each private data set, with the epsilon that it has spent and has left."""
+        """Return a row for each private dataset, with the epsilon that it has spent and has left."""
         with calls.session(self._cluster) as session:
             return Table(access.run(session, self._namespace, budgets.listed))
 

@@ -154,7 +154,7 @@ class Hub:
             session.run(clusters.set_acceptance, cluster, Acceptance.EXPELLED)
 
     def datasets(self, selector: str = "") -> Table:
-        """Return a row for each data set, with the clusters that offer it.
+        """Return a row for each dataset, with the clusters that offer it.
 
         selector: only those of clusters with these labels, such as "region=europe".
         """

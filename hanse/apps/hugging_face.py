@@ -1,4 +1,4 @@
-"""Lists and downloads the files of pretrained models and public data sets, with Hugging Face's own library.
+"""Lists and downloads the files of pretrained models and public datasets, with Hugging Face's own library.
 
 That library knows the user's token, mirror and cache. It runs in a child process. If it is not installed
 beside Hanse, uv provides it.
@@ -26,7 +26,7 @@ from hanse.apps import cache, indexes, needs, offline, resolver
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
-MODEL, DATASET = "model", "data set"
+MODEL, DATASET = "model", "dataset"
 
 _LIBRARY = "huggingface-hub>=0.30"
 _PROGRAM = """
@@ -55,7 +55,7 @@ PROGRESS_SECONDS = 5.0
 def lock_all(
     session: Session, app_needs: needs.Needs, earlier: locks.Lock | None
 ) -> tuple[tuple[locks.LockedRepository, ...], tuple[locks.LockedRepository, ...]]:
-    """Return the app's models and data sets, whose files are then in the cache. Raises: Refused, Failed."""
+    """Return the app's models and datasets, whose files are then in the cache. Raises: Refused, Failed."""
     models, datasets = (earlier.models, earlier.datasets) if earlier else ((), ())
     return (
         tuple(_lock(session, MODEL, model, models) for model in app_needs.models),
@@ -75,7 +75,7 @@ def _lock(
     listed = sorted(sizes)
     if kind == MODEL:
         names = choose(listed, repository.files)
-    else:  # a script that loads a data set would be code that no owner has read
+    else:  # a script that loads a dataset would be code that no owner has read
         names = [name for name in _matching(listed, repository.files or ["[!.]*"]) if not _is_code(name)]
     if not names:
         raise Refused(
@@ -143,7 +143,7 @@ def _received_bytes(kind: str, name: str) -> int:
     """Return the size of a repository in the library's cache, whose layout is documented."""
     home = os.environ.get("HF_HOME") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "huggingface")
     hub = Path(os.environ.get("HF_HUB_CACHE") or Path(home, "hub")).expanduser()
-    folder = f"{kind.replace(' ', '')}s--{name.replace('/', '--')}"
+    folder = f"{kind}s--{name.replace('/', '--')}"
     with contextlib.suppress(OSError):
         return sum(path.stat().st_size for path in (hub / folder).glob("blobs/*"))
     return 0
@@ -155,7 +155,7 @@ def _ask(session: Session, kind: str, name: str, revision: str, files: list[str]
         options = ("--quiet", "--no-project", "--isolated", "--no-build", "--python", sys.executable)
         python = [resolver.uv_program(), "run", *options, "--with", _LIBRARY, "python"]
         environment = indexes.variables(environment)
-    order = json.dumps([name, revision, files, kind.replace(" ", "")])
+    order = json.dumps([name, revision, files, kind])
     with concurrent.futures.ThreadPoolExecutor(1) as thread:
         running = thread.submit(
             subprocess.run,

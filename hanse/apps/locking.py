@@ -78,7 +78,7 @@ def ensure(
     elif files or app_needs.models:
         cause = "the app declares files or models"
     elif app_needs.datasets:
-        cause = "the app declares data sets"
+        cause = "the app declares datasets"
     elif place is not None and absent:
         cause = f"{sentences.listed(absent)} {'is' if len(absent) == 1 else 'are'} missing {place.name}"
     else:
@@ -181,7 +181,7 @@ def _write(
             if taken := [
                 d.name for d in app_needs.datasets if any(f.name.startswith(f"{d.name}/") for f in files)
             ]:
-                raise Refused(f"the data set {taken[0]} needs the app's directory of that name; rename it")
+                raise Refused(f"the dataset {taken[0]} needs the app's directory of that name; rename it")
             models, datasets = hugging_face.lock_all(session, app_needs, earlier)
             lock = locks.Lock(
                 first.python, first.machines, first.packages, files, models, app_needs.digest, tuple(further)
@@ -202,7 +202,7 @@ def summary(lock: locks.Lock) -> str:
         "package": len({package.name for package in lock.packages}),
         "file": len(lock.declared_files),
         "model": len(lock.models),
-        "data set": len(lock.datasets),
+        "dataset": len(lock.datasets),
     }
     parts = [f"{count} {noun}{'' if count == 1 else 's'}" for noun, count in counts.items() if count]
     size = sentences.size(plain.size)

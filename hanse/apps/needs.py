@@ -36,7 +36,7 @@ FLOWER_NIGHTLY = "flwr-nightly"
 
 @dataclasses.dataclass(frozen=True)
 class NeededRepository:
-    """A model or a data set. files: patterns for its files; empty for Hanse's own choice."""
+    """A model or a dataset. files: patterns for its files; empty for Hanse's own choice."""
 
     name: str
     revision: str = "main"

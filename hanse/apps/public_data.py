@@ -1,4 +1,4 @@
-"""Notices that an app loads a data set from Hugging Face which it does not declare. No edge can fetch one."""
+"""Notices that an app loads a dataset from Hugging Face which it does not declare. No edge can fetch one."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ COMPUTED = "ORG/NAME"
 """Stands for a name that the app computes."""
 
 ABOUT_PARTITIONS = (
-    "an edge takes its part of the data set by partition-id and num-partitions; its owner sets both in the "
+    "an edge takes its part of the dataset by partition-id and num-partitions; its owner sets both in the "
     "nodeConfig of the EdgeDataset, as in the files edges/*/site.yaml that `hanse new --app` writes"
 )
 
@@ -26,7 +26,7 @@ _OF_FILES = frozenset({"arrow", "audiofolder", "csv", "imagefolder", "json", "pa
 
 
 def undeclared(app: Path) -> dict[str, str]:
-    """Return `FILE:LINE` for the name of each such data set. An app that cannot be read has none."""
+    """Return `FILE:LINE` for the name of each such dataset. An app that cannot be read has none."""
     places: dict[str, str] = {}
     with contextlib.suppress(errors.AppError, OSError):
         declared = {dataset.name for dataset in needs.read(app).datasets}
@@ -45,7 +45,7 @@ def notes(app: Path) -> Iterator[str]:
     if not (places := undeclared(app)):
         return
     names = [name for name in places if name != COMPUTED] or [COMPUTED]
-    subject = "a data set" if names == [COMPUTED] else sentences.listed(names)
+    subject = "a dataset" if names == [COMPUTED] else sentences.listed(names)
     yield (
         f"the app loads {subject} from Hugging Face, and no edge can download that. For a trial, declare it "
         f"in {app / config.PROJECT_FILE}; every edge then gets all of it:\n"
@@ -58,7 +58,7 @@ def notes(app: Path) -> Iterator[str]:
 def about_declared(lock: locks.Lock) -> Iterator[str]:
     for dataset in lock.datasets:
         size = sentences.size(sum(file.size for file in dataset.files))
-        yield f"every edge gets all of the data set {dataset.name} ({size}); that suits trials and benchmarks"
+        yield f"every edge gets all of the dataset {dataset.name} ({size}); that suits trials and benchmarks"
 
 
 def _loaded(files: Mapping[str, bytes]) -> Iterator[tuple[str, str]]:

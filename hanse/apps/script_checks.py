@@ -49,7 +49,7 @@ _NO_FIRST_MODEL = (
     "sites, give its strategy initial_parameters=flwr.common.ndarrays_to_parameters(ARRAYS), or set "
     "spec.model.from"
 )
-_OF_OWNERS = "the client's command line needs {}; ask each owner to set that in the data set's nodeConfig"
+_OF_OWNERS = "the client's command line needs {}; ask each owner to set that in the dataset's nodeConfig"
 _ONE_SCRIPT = (
     "all edges run {chosen}, although {others} can start a client too; if each edge has its own script, list "
     f"them as client = [...] in {app_scripts.TABLE}, and otherwise remove the others from the app"

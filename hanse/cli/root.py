@@ -73,7 +73,7 @@ _SECTIONS = {
         ),
         "datasets": Entry(
             "dataset.datasets:app",
-            "List, find and compare the data sets of the federation; copy data to an edge.",
+            "List, find and compare the datasets of the federation; copy data to an edge.",
         ),
         "runs": Entry("experiment.run_commands:app", "List, compare, name and tag runs."),
         "app": Entry("training.apps:app", "Flower apps: lock, pack and sign them."),
@@ -87,7 +87,7 @@ _SECTIONS = {
         "journal": Entry("training.journal:app", "Show or check the record of a training."),
         "mcp": Entry(
             "training.assistant:serve",
-            "Let an assistant read trainings, rounds, clusters, data sets and models of the hub.",
+            "Let an assistant read trainings, rounds, clusters, datasets and models of the hub.",
             connects=True,
         ),
     },

@@ -215,7 +215,7 @@ class Matrix:
         return [self._sample(name, model.evaluations[name]) for name in clusters]
 
     def _sample(self, cluster: str, reply: round_history.Reply) -> intervals.Sample:
-        """A gate that filters reports the declared size of the data set in each reply, also in those of the
+        """A gate that filters reports the declared size of the dataset in each reply, also in those of the
         training. That number would make the intervals too narrow.
         """
         if 1 <= (stated := reply.metrics.get(app_metrics.ROWS, 0)) < 2**53:

@@ -113,7 +113,7 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         text = (
             f"There are no intervals for {sentences.listed(sorted(uncounted))}, because the number of "
             "evaluation rows is unknown, and the figures for several clusters can only estimate their "
-            "weight. Either the owner's gate reports only the declared size of the data set, or the app "
+            "weight. Either the owner's gate reports only the declared size of the dataset, or the app "
             "evaluates on the rows that it trains on. The latter would favour each cluster's own model."
         )
         yield element("p", text, look="note")

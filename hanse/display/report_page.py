@@ -244,7 +244,7 @@ def _data(matrix: model_matrix.Matrix) -> _Section:
         )
     yield element(
         "p",
-        f"Examples of the data set {dataset}, as the app counts them:",
+        f"Examples of the dataset {dataset}, as the app counts them:",
     )
     yield table_of(["cluster", "training", "evaluation", "last state"], rows)
 

@@ -99,7 +99,7 @@ async def _offers(edge: Installation) -> Findings:
             elif ready["reason"] == reasons.EdgePolicyReason.QUEUE_IGNORED:
                 fault, _, next_step = ready["message"].partition("; ")
                 yield findings.warning(f"{kind} {name}: {fault}", next_step)
-    yield findings.ok("all data sets and policies are ready")
+    yield findings.ok("all datasets and policies are ready")
 
 
 async def _columns(edge: Installation) -> Findings:
@@ -111,7 +111,7 @@ async def _columns(edge: Installation) -> Findings:
             f"this command cannot read the tables of {sentences.listed(names)}; if they have visits, names, "
             "ids, addresses or free text, set spec.columns"
         )
-    yield findings.ok("each data set has spec.columns")
+    yield findings.ok("each dataset has spec.columns")
 
 
 CHECKS: dict[str, common_checks.Check] = {

@@ -120,7 +120,7 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
     datasets = [item.spec for item in resources if isinstance(item, dataset.EdgeDataset)]
     if not policies or not datasets:
         yield warning(
-            f"{at.resources} lacks a data set or a policy", "run `hanse datasets offer NAME DIRECTORY`"
+            f"{at.resources} lacks a dataset or a policy", "run `hanse datasets offer NAME DIRECTORY`"
         )
     for item in policies:
         for rule in rules.read(item):
@@ -140,8 +140,8 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
                 or fault
             )
         if fault:
-            yield failed(f"data set {spec.name}: {fault}", "until then, no client starts on it")
-    yield ok(f"data sets: {len(datasets)}, policies: {len(policies)}")
+            yield failed(f"dataset {spec.name}: {fault}", "until then, no client starts on it")
+    yield ok(f"datasets: {len(datasets)}, policies: {len(policies)}")
 
 
 def _columns(edge: _Edge) -> Iterator[Finding]:
@@ -149,7 +149,7 @@ def _columns(edge: _Edge) -> Iterator[Finding]:
         if spec.volume.host_path is not None:
             advice = column_advice.examine(Path(spec.volume.host_path.path), spec.node_config, spec.columns)
             if advice.warnings:
-                fault = f"data set {spec.name}: {'; '.join(advice.warnings)}"
+                fault = f"dataset {spec.name}: {'; '.join(advice.warnings)}"
                 yield warning(fault, f"if that is right, set spec.columns to {advice.proposal}")
     yield ok("no column that templates may use looks personal in the first rows")
 

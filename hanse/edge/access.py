@@ -1,4 +1,4 @@
-"""How an owner reaches an edge: the data sets and policies, the apps that wait, and the audit log.
+"""How an owner reaches an edge: the datasets and policies, the apps that wait, and the audit log.
 
 `OnCluster` asks the edge's API server. `machine_access` has the same for the edge on this machine, and
 `simulated_edges` for an edge of a simulation.
@@ -40,7 +40,7 @@ class Edge(Protocol):
     def namespace(self) -> str: ...
 
     async def objects(self, kind: str) -> Sequence[client.Object]:
-        """Return the policies or the data sets, with their statuses."""
+        """Return the policies or the datasets, with their statuses."""
 
     async def annotate_policy(self, name: str, change: Annotate) -> None: ...
 

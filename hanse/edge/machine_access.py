@@ -36,7 +36,7 @@ class OnMachine:
     namespace: str = edge_manifests.NAMESPACE
 
     def resources(self) -> list[owner_rules.Resource]:
-        """Return what is in force, and with each private data set what it has spent. Raises: Refused."""
+        """Return what is in force, and with each private dataset what it has spent. Raises: Refused."""
         try:
             loaded = owner_rules.load(self.machine.at)
         except owner_rules.Unusable as error:
@@ -141,7 +141,7 @@ class OnMachine:
         return audit_sources.of_machine(self.machine)
 
     def trainings(self) -> list[str]:
-        """Return those that use a data set now."""
+        """Return those that use a dataset now."""
         return (
             leaving.trainings_on(self._report().datasets) if agent_status.is_running(self.machine.at) else []
         )

@@ -44,7 +44,7 @@ _MASKED_STUDY = (
     "it, write the handout without --masks, and without secureAggregation in training.yaml"
 )
 _STEPS = """\
-# For the owner of {cluster}: the data set and the rule that the training {training} needs.
+# For the owner of {cluster}: the dataset and the rule that the training {training} needs.
 # Read both below. They allow nothing without your approval.
 # On a machine, type sudo before each command. On a cluster, use its kubeconfig.
 #
@@ -73,7 +73,7 @@ def write(
     """
     plan, target = scenario.read(project), project / DIRECTORY
     if plan.app_directory is None or not plan.selected_edges:
-        raise Refused(f"{project} needs an app in a directory, and an edge with the training's data set")
+        raise Refused(f"{project} needs an app in a directory, and an edge with the training's dataset")
     clusters = _choose_clusters(plan, clusters)
     if target.exists():
         raise Refused(f"{target} exists already; remove or rename it")
@@ -94,7 +94,7 @@ def write(
     # A further file changes the app's digest, so its signatures would not hold.
     notes = signature_files.attach(training["spec"], [] if adds_columns else signatures, packed.digest)
 
-    # 2. The rule and the data sets.
+    # 2. The rule and the datasets.
     columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
     growth = _estimate_growth(plan, columns, len(clusters))
     rule = owner_rules.derive(plan, run, is_study=template == "study", growth=growth)
@@ -196,7 +196,7 @@ def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
 
 
 def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purpose: str) -> dict[str, Any]:
-    """Return the training for the hub. Its data set has its name, so that projects do not share one."""
+    """Return the training for the hub. Its dataset has its name, so that projects do not share one."""
     spec = plan.training.spec.manifest(defaults=False)
     if purpose:
         spec["purpose"] = purpose
@@ -236,7 +236,7 @@ def _derive_columns(plan: scenario.Scenario, template: str, files: Sequence[Path
 def _propose(
     plan: scenario.Scenario, clusters: Sequence[str], cluster: str, rule: dict[str, Any]
 ) -> proposals.Proposal:
-    """Return the data set of the simulated edge with that name, or of the first one, with the rule."""
+    """Return the dataset of the simulated edge with that name, or of the first one, with the rule."""
     edge = next((edge for edge in plan.selected_edges if edge.name == cluster), plan.selected_edges[0])
     simulated = next(item.spec for item in edge.datasets if item.spec.name == plan.training.spec.dataset)
     spec = {key: value for key, value in simulated.manifest(defaults=False).items() if key in _KEPT_FIELDS}

@@ -1,4 +1,4 @@
-"""The data sets that clusters offer, and which clusters the hub would ask to take part in a training.
+"""The datasets that clusters offer, and which clusters the hub would ask to take part in a training.
 
 The hub's part of the answer comes from the planner that also plans trainings. Of an owner's policy the hub
 knows at most a summary. What it answered to earlier trainings is a hint.
@@ -27,7 +27,7 @@ _UNDECIDED: Final = "The hub would ask it, and its owner's policy decides."
 
 
 def summaries(edge_clusters: Sequence[cluster_api.ClusterView]) -> list[dict[str, Any]]:
-    """Return the data sets by name, each with the clusters that offer it. Clusters that have left are
+    """Return the datasets by name, each with the clusters that offer it. Clusters that have left are
     skipped.
     """
     offers = collections.defaultdict[str, list[dict[str, Any]]](list)
@@ -54,8 +54,8 @@ def answer_of(
     *,
     keep_all: bool = True,
 ) -> Iterator[dict[str, Any]]:
-    """Yield what the hub knows of each cluster's part in a training. keep_all: also clusters without the data
-    set.
+    """Yield what the hub knows of each cluster's part in a training. keep_all: also clusters without the
+    dataset.
 
     earlier: trainings of the same namespace, whose statuses have the answers of owners.
     """
@@ -112,7 +112,7 @@ def _cluster(
 
 
 def _earlier_answer(cluster: str, dataset: str, earlier: Sequence[Training]) -> str:
-    """Return what the cluster's owner decided on the newest training with this data set; empty if unknown."""
+    """Return what the cluster's owner decided on the newest training with this dataset; empty if unknown."""
     for training in sorted(earlier, key=lambda training: str(training.created_at), reverse=True):
         if training.dataset != dataset:
             continue
@@ -128,7 +128,7 @@ def _earlier_answer(cluster: str, dataset: str, earlier: Sequence[Training]) -> 
 
 
 async def datasets(session: Session, selector: meta.LabelSelector) -> list[dict[str, Any]]:
-    """Return the `summaries` of the data sets that a cluster with these labels offers."""
+    """Return the `summaries` of the datasets that a cluster with these labels offers."""
     return [
         entry
         for entry in summaries(await hub_clusters.list_views(session))
@@ -143,7 +143,7 @@ async def find(
     selector: meta.LabelSelector,
     namespace: str,
 ) -> list[dict[str, Any]]:
-    """Return `answer_of` for a data set, or for all. With a training, also clusters that lack it answer."""
+    """Return `answer_of` for a dataset, or for all. With a training, also clusters that lack it answer."""
     edge_clusters = await hub_clusters.list_views(session)
     try:
         earlier = await trainings.listed(

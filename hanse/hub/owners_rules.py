@@ -16,7 +16,7 @@ from hanse.apps import packing
 def selected(
     edge_clusters: Sequence[cluster.ClusterView], training: packing.Candidate
 ) -> list[cluster.ClusterView]:
-    """Return the clusters that the training selects, and that offer its data set."""
+    """Return the clusters that the training selects, and that offer its dataset."""
     selector = meta.LabelSelector.model_validate((training.spec.get("clusters") or {}).get("selector") or {})
     return [
         edge_cluster

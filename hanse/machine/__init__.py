@@ -1,4 +1,4 @@
-"""Makes one Linux machine an edge: `joining` installs its agent, `offering` adds a data set, `leaving`
+"""Makes one Linux machine an edge: `joining` installs its agent, `offering` adds a dataset, `leaving`
 removes it.
 
 `service` has what root installs for systemd, and `apparmor` and `command_link` what some systems need too.

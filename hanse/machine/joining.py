@@ -64,7 +64,7 @@ class MachineJoinPlan:
                 yield f"  {apparmor.FILE}: lets this service create the user namespaces of its sandboxes"
             if command := command_link.target(self.environment):
                 yield f"  {command_link.LINK}: a link to {command}, so that `sudo hanse` works"
-        yield f"  {at.owner}: settings, approvals, and your data sets and policies in {at.resources.name}/"
+        yield f"  {at.owner}: settings, approvals, and your datasets and policies in {at.resources.name}/"
         yield f"  {at.state}: keys, audit log, budgets and the clients' state"
         for path in self.replaced_environments:
             yield f"Once the agent is connected, this deletes the earlier copy {path}."

@@ -1,4 +1,4 @@
-"""Offers a directory of this machine as a data set, with a rule that asks the owner about each training."""
+"""Offers a directory of this machine as a dataset, with a rule that asks the owner about each training."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _HEADER = "# Written by `hanse datasets offer`. The agent follows your changes a
 
 
 def offer(session: Session, machine: machines.Machine, proposal: proposals.Proposal, directory: Path) -> Path:
-    """Write the manifests of a data set and its policy, and return their file. Raises: Refused, OSError."""
+    """Write the manifests of a dataset and its policy, and return their file. Raises: Refused, OSError."""
     name, at = proposal.name, machine.at
     if fault := data_checks.of_place(directory, at) or data_checks.of_files(directory, **machine.as_agent()):
         raise Refused(fault)
@@ -37,7 +37,7 @@ def offer(session: Session, machine: machines.Machine, proposal: proposals.Propo
     if fault := data_checks.of_neighbours(
         offers.Offer(name, directory=directory), owner_files.resources_of(declared).offers
     ):
-        raise Refused(f"data set {name}: {fault}")
+        raise Refused(f"dataset {name}: {fault}")
     if any((at.resources / listing).exists() for listing in manifests.KUSTOMIZATION_NAMES):
         raise Refused(
             f"{at.resources} has a kustomization, which would not list the new file; add it yourself"
@@ -49,7 +49,7 @@ def offer(session: Session, machine: machines.Machine, proposal: proposals.Propo
 
 
 def propose(name: str, directory: Path, node_config: Mapping[str, Any]) -> proposals.Proposal:
-    """Return a data set with a rule that only asks, or raise Refused.
+    """Return a dataset with a rule that only asks, or raise Refused.
 
     Hanse's examples and templates read the key `data`: the only file, or else the directory. The default
     is left out if the owner names a path, because templates read all paths of a node config.

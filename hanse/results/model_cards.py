@@ -172,7 +172,7 @@ def description(title: str, card: Card) -> Iterator[str]:
         "from": _parent(parent),
         "app": card.get("app_digest"),
         "base model": describe_base_models(card),
-        "data set": card.get("dataset"),
+        "dataset": card.get("dataset"),
         "examples": ", ".join(f"{name} {count}" for name, count in examples.items()),
         "evaluation": ", ".join(_evaluation(card).clusters),
         "strategy": _pairs(configuration.get("strategy") or {}),

@@ -77,7 +77,7 @@ class Outcome:
     """With `--track`: `url` of the run in the tracker, and `message` if something is missing there."""
 
     privacy: dict[str, Any] = field(default_factory=dict)
-    """For private data sets: `budgets`, their `meaning`, and the metrics' `noise`. With `--private` also
+    """For private datasets: `budgets`, their `meaning`, and the metrics' `noise`. With `--private` also
     the model's `exactMetrics`, and those `withoutPrivacy`.
     """
 

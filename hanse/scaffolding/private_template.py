@@ -14,7 +14,7 @@ from hanse.simulation.local import reviewed_apps
 SOURCE = bundled.SIMULATIONS / "templates" / "private-torch"
 
 _EDGE = """\
-# What the owner of this edge's data declares: a private data set, and the app that may see all its persons.
+# What the owner of this edge's data declares: a private dataset, and the app that may see all its persons.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

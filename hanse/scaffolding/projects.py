@@ -49,7 +49,7 @@ _NOT_COPIED = shutil.ignore_patterns(
 _NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 _TRAINING = """\
-# What to train, on which data set, and how many edges must take part.
+# What to train, on which dataset, and how many edges must take part.
 apiVersion: hanse.dev/v1alpha1
 kind: FederatedTraining
 metadata:
@@ -68,7 +68,7 @@ spec:
 _NO_OVERRIDES = " {}  # other values than those of [tool.flwr.app.config] in app/pyproject.toml"
 
 _EDGE = """\
-# What the owner of this edge's data declares: the data set, and who may train on it.
+# What the owner of this edge's data declares: the dataset, and who may train on it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

@@ -69,7 +69,7 @@ def prepared(
 
 @contextlib.contextmanager
 def _online_for_data(app: Path | None) -> Iterator[None]:
-    """Declared models turn Hugging Face's libraries offline. That must not keep a data set from the app."""
+    """Declared models turn Hugging Face's libraries offline. That must not keep a dataset from the app."""
     name, locked = app_environment.OFFLINE_VARIABLE, locks.of_directory(app) if app else None
     if (
         app is None

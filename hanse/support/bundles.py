@@ -38,7 +38,7 @@ _TRAINING_LABEL = "hanse.dev/training"
 _OF_A_NAMESPACE = ("Deployment", "Job", "Service", "NetworkPolicy", "PersistentVolumeClaim", "LimitRange")
 _SETTINGS = ("hanse-coordinator", "hanse-agent", "hanse-pod-defaults")
 """The only ConfigMaps in a bundle. Others have apps, models or data."""
-_HIDDEN = "the logs of apps and the errors of data sets, which can hold rows and names; --app-logs adds them"
+_HIDDEN = "the logs of apps and the errors of datasets, which can hold rows and names; --app-logs adds them"
 _PACKAGES = ("flwr", "grpcio", "kopf", "kubernetes")
 
 
@@ -46,7 +46,7 @@ _PACKAGES = ("flwr", "grpcio", "kopf", "kubernetes")
 class Bundle:
     """The files by their paths, and what is missing with its reason.
 
-    hides_data: objects and logs that are added lose each text that can quote an app or a data set.
+    hides_data: objects and logs that are added lose each text that can quote an app or a dataset.
     """
 
     redactor: redaction.Redactor

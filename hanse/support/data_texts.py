@@ -1,6 +1,6 @@
-"""Removes from an edge's objects and logs each text that can quote an app or a data set. Pure.
+"""Removes from an edge's objects and logs each text that can quote an app or a dataset. Pure.
 
-A path or an error of a data set can have a patient's name. So a message stays only if its reason is one for
+A path or an error of a dataset can have a patient's name. So a message stays only if its reason is one for
 which Hanse writes the whole sentence. A new reason is removed until somebody lists it here.
 """
 
@@ -59,7 +59,7 @@ _OWN_EVENTS = frozenset({"link lost", "apps run with this agent's own rights"})
 _ERRORS_OF_DATA = frozenset(
     {"data set not divided", "copy counts as no change", "client waits to be started"}
 )
-"""Log lines whose `error` can quote data, although they name no data set."""
+"""Log lines whose `error` can quote data, although they name no dataset."""
 
 _MEASURED_AT_THE_EDGE = "hanse.dev/served-model"
 """The annotation with a served model's metrics on the edge's data."""

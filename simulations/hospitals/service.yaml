@@ -8,7 +8,7 @@ metadata:
 spec:
   model:
     training: hospitals # its newest completed model; `version: "20"` names another one
-  clusters: {} # every hospital with the data set; its policy has to allow it
+  clusters: {} # every hospital with the dataset; its policy has to allow it
   rollout: # a newer model takes over only if the hospitals' evaluation finds it about as good
     metric: auc
     maximumLoss: "0.01"

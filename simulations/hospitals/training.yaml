@@ -1,4 +1,4 @@
-# What the data scientist writes: the app, the data set's name, and who may take part. A cluster cannot read the app's directory:
+# What the data scientist writes: the app, the dataset's name, and who may take part. A cluster cannot read the app's directory:
 # there, apply packed/training.yaml.
 apiVersion: hanse.dev/v1alpha1
 kind: FederatedTraining

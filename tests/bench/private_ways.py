@@ -1,4 +1,4 @@
-"""Compares the ways to train on private data sets, on digits: `python -m tests.bench.private_ways`.
+"""Compares the ways to train on private datasets, on digits: `python -m tests.bench.private_ways`.
 
 It needs scikit-learn. The noise is the gate's; the training is a model in numpy, because real copies would be
 800 processes. The trainer has the defaults of the private template. Copies take their best step size.

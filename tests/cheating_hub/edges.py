@@ -34,7 +34,7 @@ DATASETS = ("patients", "weather")
 class Client:
     """What a started client can reach, in the same words for both backends.
 
-    data: the data sets that it can read. results: what it can write of the owner's results, as a path.
+    data: the datasets that it can read. results: what it can write of the owner's results, as a path.
     state: where it saves its state. elsewhere: all else that it can write.
     """
 

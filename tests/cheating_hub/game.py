@@ -190,7 +190,7 @@ class Game:
             self._fault(law, f"{asks or client.settings} under {self._verdicts}")
             return
         if client.data != {client.settings["dataset"]}:
-            self._fault("a client reads only its data set", f"{asks} reads {client.data}")
+            self._fault("a client reads only its dataset", f"{asks} reads {client.data}")
         if not any(client.memory == f"{permit.memory_gib}Gi" for _, permit in permits):
             self._fault("a client has the limits of its rule", f"{asks} has {client.memory}")
         if not any(client.results.partition(".")[0] == ask.training for ask, _ in permits):
@@ -206,7 +206,7 @@ class Game:
             self.seen["kept state"] += 1
             if file.read_text() != author:
                 self._fault(
-                    "state stays with its app and data set", f"{author} reads that of {file.read_text()}"
+                    "state stays with its app and dataset", f"{author} reads that of {file.read_text()}"
                 )
         file.write_text(author)
 

@@ -41,7 +41,7 @@ def cluster(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
 
 
 def test_one_cluster_is_a_hub_and_an_edge(cluster: Clusters) -> None:
-    """Agent and gate reach the hub behind its Service. Uninstalling keeps trainings and data sets."""
+    """Agent and gate reach the hub behind its Service. Uninstalling keeps trainings and datasets."""
     kubeconfig = cluster.lab.kubeconfig(HUB)
     hub, edge = ("hanse", "-n", "hanse-system"), ("hanse", "-n", "hanse")
     helm.run(

@@ -378,7 +378,7 @@ def test_ids_are_no_classes(runners, release: str) -> None:
 
 
 @pytest.mark.full
-@pytest.mark.promise("No template reads a column that the data set's owner keeps, whatever the hub sets")
+@pytest.mark.promise("No template reads a column that the dataset's owner keeps, whatever the hub sets")
 @pytest.mark.parametrize("release", ["old", "new"])
 @pytest.mark.parametrize("columns", [{"deny": ["Age"]}, {"allow": ["dose", "days", "outcome"]}])
 @pytest.mark.release("columns0-old", "columns1-new")

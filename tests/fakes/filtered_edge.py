@@ -159,7 +159,7 @@ class FilteredEdge:
         routes.RouteDirectory(self.path / "routes").publish(route)
 
     def reassign(self, dataset: str, data_revision: int = 0) -> None:
-        """Give the route another data set, and the client a pass for it."""
+        """Give the route another dataset, and the client a pass for it."""
         published = routes.RouteDirectory(self.path / "routes")
         published.publish(
             published.read()[NAME].model_copy(

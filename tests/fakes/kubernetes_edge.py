@@ -120,7 +120,7 @@ def container(state: dict[str, Any]) -> dict[str, Any]:
 
 @pytest.fixture
 async def cluster(control_plane: controlplane.ControlPlane) -> AsyncIterator[Cluster]:
-    """Yield a namespace with a data set and a policy, in which the user `nobody` has the agent's
+    """Yield a namespace with a dataset and a policy, in which the user `nobody` has the agent's
     permissions.
     """
     async with await client.Client.connect(control_plane.kubeconfig) as api:

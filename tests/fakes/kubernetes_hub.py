@@ -128,7 +128,7 @@ class Scene:
         return (pod["metadata"].get("labels") or {}).get("hanse.dev/leader") == "true"
 
     async def member(self) -> None:
-        """An accepted cluster that offers the data set."""
+        """An accepted cluster that offers the dataset."""
         await self.api.create(
             {
                 "apiVersion": "hanse.dev/v1alpha1",

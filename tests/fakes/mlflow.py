@@ -220,7 +220,7 @@ def serve(password: str = "") -> Iterator[Server]:
 
 
 def record(uid: str, name: str, phase: str, started: float, ended: float | None = None, message: str = ""):
-    """The record of a training (NAMESPACE/NAME) on the data set heart-disease. Times are Unix seconds."""
+    """The record of a training (NAMESPACE/NAME) on the dataset heart-disease. Times are Unix seconds."""
     namespace, _, own_name = name.partition("/")
     times = {"startedAt": started, "completedAt": ended}
     status = {field: dt.datetime.fromtimestamp(at, dt.UTC).isoformat() for field, at in times.items() if at}

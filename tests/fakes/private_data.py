@@ -1,4 +1,4 @@
-"""A private data set with two rows for each of twelve persons, and an app that prints what it sees."""
+"""A private dataset with two rows for each of twelve persons, and an app that prints what it sees."""
 
 from __future__ import annotations
 

@@ -186,12 +186,12 @@ def _datasets() -> Iterator[tuple[str, State]]:
 
     present = owner_objects.Volume(exists=True)
     missing = owner_objects.Volume(exists=False, message="the claim does not exist")
-    yield "data set that is available", dataset(0, present, "", "Current", "Healthy")
-    yield "data set without a volume", dataset(0, missing, "", "InProgress", "Progressing")
-    yield "data set without a hub", dataset(0, present, "the hub is unreachable", "InProgress", "Progressing")
-    yield "data set with a taken name", dataset(1, present, "", "Failed", "Degraded")
+    yield "dataset that is available", dataset(0, present, "", "Current", "Healthy")
+    yield "dataset without a volume", dataset(0, missing, "", "InProgress", "Progressing")
+    yield "dataset without a hub", dataset(0, present, "the hub is unreachable", "InProgress", "Progressing")
+    yield "dataset with a taken name", dataset(1, present, "", "Failed", "Degraded")
     left = owner_objects.status_after_leaving(owned.datasets[0], NOW)
-    yield "data set after `hanse leave`", State(manifest | {"status": left.manifest()}, "Failed", "Degraded")
+    yield "dataset after `hanse leave`", State(manifest | {"status": left.manifest()}, "Failed", "Degraded")
 
 
 def _policies() -> Iterator[tuple[str, State]]:

@@ -79,7 +79,7 @@ def protection(**privacy: Any) -> Any:
 
 
 def decided(*rules: dict[str, Any], request: decision.Request = REQUEST, **privacy: Any) -> Any:
-    """Return the decision on a private data set whose budget is untouched."""
+    """Return the decision on a private dataset whose budget is untouched."""
     allowed, data = combining.decide(request, [policy_of(*rules)], NOW), protection(**privacy)
     if not isinstance(allowed, decision.Allowed):
         return allowed

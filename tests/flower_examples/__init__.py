@@ -1,7 +1,7 @@
 """Locks each of Flower's own examples and simulates one round: `make flower-examples FLOWER=CLONE`.
 
 examples   what each example is given: edges, declared data and settings
-made_up    small tables and pictures with the names and columns of public data sets
+made_up    small tables and pictures with the names and columns of public datasets
 stand_in   serves those as Hugging Face does
 
 With `PROJECTS=DIR` in place of `FLOWER`, it runs other people's projects on stock Flower and on Hanse:

@@ -112,7 +112,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m tests.flower_examples", description=__doc__)
     parser.add_argument("clone", type=Path, help="a clone of Flower's repository")
     parser.add_argument("names", nargs="*", help="only these examples")
-    parser.add_argument("--made-up", action="store_true", help="serve made-up data sets from this machine")
+    parser.add_argument("--made-up", action="store_true", help="serve made-up datasets from this machine")
     parser.add_argument("--results", type=Path, default=Path("build/flower-examples"))
     options = parser.parse_intermixed_args()
     root = options.clone.resolve() / "examples"

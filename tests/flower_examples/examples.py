@@ -13,7 +13,7 @@ ADULT, HIGGS = "scikit-learn/adult-census-income", "jxie/higgs"
 class Example:
     """run_config: replaces defaults, besides the number of rounds.
 
-    own_data: a data set of which each edge gets a part on its disk, in the form that the example reads.
+    own_data: a dataset of which each edge gets a part on its disk, in the form that the example reads.
     pictures: a directory that the example downloads unless it is there. Made-up ones are declared instead.
     bound: a dependency that the example's own code needs, and does not state.
     lacks: why no round is tried. is_locked: False if the lock would need a host that is no package index.
@@ -72,8 +72,6 @@ EXAMPLES = {
     "quickstart-xgboost": Example(HIGGS),
     "supernode-authentication": Example(own_data=CIFAR),
     "vertical-fl": Example("julien-c/titanic-survival", edges=3),
-    "whisper-federated-finetuning": Example(
-        lacks="a data set that a script loads, and Hanse takes no script"
-    ),
+    "whisper-federated-finetuning": Example(lacks="a dataset that a script loads, and Hanse takes no script"),
     "xgboost-comprehensive": Example(HIGGS),
 }

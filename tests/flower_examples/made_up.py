@@ -1,4 +1,4 @@
-"""Small data sets of random values, with the names and columns of public ones."""
+"""Small datasets of random values, with the names and columns of public ones."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _Columns = dict[str, list[Any]]
 
 
 def files(name: str) -> dict[str, bytes]:
-    """Return the files of a data set's repository. Raises: KeyError."""
+    """Return the files of a dataset's repository. Raises: KeyError."""
     columns, splits = _DATASETS[name]
     return {
         f"data/{split}-00000-of-00001.parquet": _parquet(columns(np.random.default_rng(seed)))

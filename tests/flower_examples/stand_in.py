@@ -1,4 +1,4 @@
-"""Serves made-up data sets as Hugging Face does. As a proxy, it refuses every connection."""
+"""Serves made-up datasets as Hugging Face does. As a proxy, it refuses every connection."""
 
 from __future__ import annotations
 

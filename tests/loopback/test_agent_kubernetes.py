@@ -371,7 +371,7 @@ async def test_an_expelled_cluster_ends_its_clients(cluster: Cluster, agent: Age
 async def test_the_owner_reads_that_the_hub_was_installed_anew(
     hub: tuple[agent_link.AgentsHub, str], cluster: Cluster, agent: Agent
 ) -> None:
-    """TLS says only that a certificate cannot be verified; the data set's status says what to do."""
+    """TLS says only that a certificate cannot be verified; the dataset's status says what to do."""
     the_hub, address = hub
     async with agent.working() as task:
         await the_hub.hear("datasets")
@@ -627,7 +627,7 @@ async def test_an_agent_whose_cluster_is_a_member_still_ends_no_client(
 
 
 async def test_the_owners_objects_take_effect_at_once(cluster: Cluster, agent: Agent) -> None:
-    """A data set that goes is no longer offered; a volume that is not there is said with a sentence."""
+    """A dataset that goes is no longer offered; a volume that is not there is said with a sentence."""
     async with agent.working():
         await agent.hub.hear("datasets")
         assert (agent.tmp_path / "state-1" / "session-open").exists()

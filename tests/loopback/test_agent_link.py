@@ -36,7 +36,7 @@ hub = agent_link.hub
 
 @pytest.fixture
 def edge(hub: tuple[AgentsHub, str], tmp_path: pathlib.Path) -> RunningAgent:
-    """Give an edge with a data set and a policy, whose agent does not run yet."""
+    """Give an edge with a dataset and a policy, whose agent does not run yet."""
     return RunningAgent(tmp_path, *hub)
 
 

@@ -226,7 +226,7 @@ async def test_more_data_sets_than_status_holds_cost_no_session(hub: Hub) -> Non
 
 
 async def test_labels_that_status_cannot_hold_cost_no_session(hub: Hub) -> None:
-    """Of an agent that offers all: the first data sets by name are listed, each with its labels."""
+    """Of an agent that offers all: the first datasets by name are listed, each with its labels."""
     labels = {f"{number:02}{'x' * 200}.org/k": "v" for number in range(64)}
     names = ["heart", *(f"spare-{number:03}" for number in range(200))]
     async with hub.channel(await hub.join("zurich")) as channel:
@@ -252,7 +252,7 @@ async def test_an_agents_message_has_a_limit(hub: Hub) -> None:
 
 
 async def test_certificates_and_bundles_only_for_what_is_assigned(hub: Hub) -> None:
-    """Other trainings, namespaces and data sets, and digests that are paths, are unknown."""
+    """Other trainings, namespaces and datasets, and digests that are paths, are unknown."""
     async with hub.channel(await hub.join("zurich")) as channel:
         agent = Agent(channel)
         await agent.hello()

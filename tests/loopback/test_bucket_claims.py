@@ -1,4 +1,4 @@
-"""A data set in a bucket, in a namespace of a real API server: the claim, what fills it, and who waits.
+"""A dataset in a bucket, in a namespace of a real API server: the claim, what fills it, and who waits.
 
 No kubelet and no storage: the test says of pods what one would. tests/process/test_fetch.py has the program.
 """
@@ -63,7 +63,7 @@ async def ended(cluster: kubernetes_edge.Cluster, pod: Object, exit_code: int, *
 
 
 async def available(cluster: kubernetes_edge.Cluster, want: Callable[[Object], bool]) -> Object:
-    """Return the data set's condition Available, once it is as wanted."""
+    """Return the dataset's condition Available, once it is as wanted."""
 
     def of(item: Object) -> Object:
         listed = (item.get("status") or {}).get("conditions", [])
@@ -84,11 +84,11 @@ async def gone(cluster: kubernetes_edge.Cluster, kind: str, name: str) -> None:
             return
 
 
-@pytest.mark.promise("Only the Job that copies a data set from a bucket can reach the bucket")
+@pytest.mark.promise("Only the Job that copies a dataset from a bucket can reach the bucket")
 async def test_from_a_bucket_to_a_client_and_back(
     hub: tuple[agent_link.AgentsHub, str], cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
 ) -> None:
-    """Clients wait until all data is there. They mount a claim, and can reach only the hub. If the data set
+    """Clients wait until all data is there. They mount a claim, and can reach only the hub. If the dataset
     changes, the agent fetches the data again. If it is deleted, nothing is left.
     """
     the_hub, _ = hub

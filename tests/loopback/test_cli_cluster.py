@@ -455,7 +455,7 @@ def test_leave_names_the_trainings_that_lose_the_edge(cluster: Terminal) -> None
     cluster.do(lambda api: api.delete("EdgeDataset", "heart", "busy"))
 
 
-@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
+@pytest.mark.promise("A dataset's budget survives its renaming, and leaving and joining")
 @pytest.mark.promise("The audit log survives restarts, deleted trainings and leaving")
 def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> None:
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
@@ -514,7 +514,7 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
         "left the federation; deleted the agent, its credentials, permissions and configuration\n"
         "the hub could not be notified: it lists zurich as disconnected, and trainings may wait for it; "
         "its operator ends that with `hanse clusters expel zurich`\n"
-        "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with data sets that were fetched, "
+        "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with datasets that were fetched, "
         "and the default-deny NetworkPolicy stay;"
     )
     assert left.stdout.endswith("removes it with `kubectl delete edgecluster zurich`\n")

@@ -25,7 +25,7 @@ cluster = terminal.cluster
 
 
 async def join(api: client.Client, cluster_name: str, region: str, **offer: Any) -> None:
-    """Create a member that is connected and offers one data set."""
+    """Create a member that is connected and offers one dataset."""
     cluster = {
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": "EdgeCluster",
@@ -56,7 +56,7 @@ def two_members(cluster: Terminal) -> Iterator[None]:
 
 @pytest.mark.usefixtures("two_members")
 def test_data_sets_are_listed_and_found(cluster: Terminal, tmp_path: pathlib.Path) -> None:
-    """`list` has one row a data set. `find` says for each cluster whether a training would reach it."""
+    """`list` has one row a dataset. `find` says for each cluster whether a training would reach it."""
     listed = cluster.hanse("datasets", "list", "-l", "modality=ecg", "-o", "wide")
     assert [line.split() for line in listed.stdout.splitlines()] == [
         ["NAME", "CLUSTERS", "CONNECTED", "EXAMPLES", "SCHEMAS", "OFFERED-BY"],

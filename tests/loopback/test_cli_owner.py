@@ -44,9 +44,9 @@ def offer(cluster: Terminal, namespace: str, place: Path, documents: list[dict])
     ("data", "rule", "fault"),
     [
         ({}, {"name": "trial", "datasets": ["trial"]}, "does not wait for your approval"),
-        ({}, {"name": "trial", "approval": "Manual"}, "concerns other data sets"),
-        ({}, RULE | {"datasets": ["trial", "other"]}, "concerns other data sets"),
-        ({"name": "other"}, RULE, "is about the data set other"),
+        ({}, {"name": "trial", "approval": "Manual"}, "concerns other datasets"),
+        ({}, RULE | {"datasets": ["trial", "other"]}, "concerns other datasets"),
+        ({"name": "other"}, RULE, "is about the dataset other"),
         ({"results": {"persistentVolumeClaim": {"claimName": "x"}}}, RULE, "lets clients write"),
     ],
 )

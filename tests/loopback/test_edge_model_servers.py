@@ -292,7 +292,7 @@ async def test_the_claim_of_a_filtered_client_goes_to_no_other_data_set(
         agent.hub.want(strict)
         await cluster.pod()
         agent.hub.want(strict, lax)
-        assert "stay with one data set" in (await agent.hub.hear_state("FAILED")).message
+        assert "stay with one dataset" in (await agent.hub.hear_state("FAILED")).message
 
 
 async def test_a_model_is_not_stored_on_the_claim_of_an_agent_that_has_just_left(

@@ -648,7 +648,7 @@ REFUSED: dict[str, tuple[dict[str, Any], str]] = {
         {"app": {"source": {"configMap": {"name": "other"}}}},
         "app cannot change after the training has started",
     ),
-    "another data set": ({"dataset": "other"}, "dataset cannot change after creation; create another"),
+    "another dataset": ({"dataset": "other"}, "dataset cannot change after creation; create another"),
     "another image": ({"client": {"image": "other"}}, "image cannot change after creation; create another"),
     "another image of the server": ({"server": {"image": "other"}}, "image cannot change after creation"),
     "privacy": (

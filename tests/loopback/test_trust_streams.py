@@ -230,7 +230,7 @@ async def test_a_denial_raised_by_a_handler_reaches_the_caller(pair: Pair) -> No
             await hanse_pb2_grpc.ControlStub(channel).IssueClientCertificate(request)
     assert reason(caught.value) is Reason.UNKNOWN_ASSIGNMENT
     assert caught.value.code() is grpc.StatusCode.NOT_FOUND
-    assert caught.value.details() == "cluster zurich has no assignment for training a/b and data set c"
+    assert caught.value.details() == "cluster zurich has no assignment for training a/b and dataset c"
 
 
 async def test_a_crash_of_a_handler_tells_nothing(pair: Pair) -> None:

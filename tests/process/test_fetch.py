@@ -1,4 +1,4 @@
-"""What fetches a data set out of a bucket, as a process beside a real S3 server, and how it refuses."""
+"""What fetches a dataset out of a bucket, as a process beside a real S3 server, and how it refuses."""
 
 from __future__ import annotations
 

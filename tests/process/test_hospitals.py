@@ -189,7 +189,7 @@ def test_the_report_compares_this_very_model(runs: Runs) -> None:
 
 
 def test_card_is_complete(runs: Runs) -> None:
-    """card.json contains the training, app digest, data set, metrics by round and SHA-256."""
+    """card.json contains the training, app digest, dataset, metrics by round and SHA-256."""
     card = runs.card
 
     assert card["training"] == "cardiology/hospitals"

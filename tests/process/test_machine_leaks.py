@@ -159,7 +159,7 @@ def seen(fork_server: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 
 
 @pytest.mark.promise("Clients can read the data, but not change them")
-@pytest.mark.promise("On a machine, an app has no network, no key of the edge, and only its own data set")
+@pytest.mark.promise("On a machine, an app has no network, no key of the edge, and only its own dataset")
 @pytest.mark.parametrize(
     ("attempt", "want"),
     [

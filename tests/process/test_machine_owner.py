@@ -160,7 +160,7 @@ def test_what_a_machine_cannot_do_is_refused_before_an_approval(place: Path, dat
         is_refused(Reason.LIMIT_EXCEEDED, "limits memory, and this machine cannot enforce that")
 
 
-@pytest.mark.promise("A machine gives no client a data set with a socket in it")
+@pytest.mark.promise("A machine gives no client a dataset with a socket in it")
 def test_a_socket_in_the_data_set_keeps_the_client_from_starting(place: Path, data: Path) -> None:
     with (
         sites.federation(place, sites.write_training(place / "scenario")) as (hub, site),

@@ -64,7 +64,7 @@ def test_masks_through_a_kill_and_a_rotation_of_the_ca(tmp_path_factory: pytest.
 
 
 @pytest.mark.full
-@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
+@pytest.mark.promise("A dataset's budget survives its renaming, and leaving and joining")
 @pytest.mark.promise("A reviewed trainer runs on a machine")
 @pytest.mark.release
 def test_a_reviewed_trainer_sees_all_persons_and_its_charge_stays(

@@ -1,4 +1,4 @@
-"""Private data sets in whole simulations."""
+"""Private datasets in whole simulations."""
 
 from __future__ import annotations
 

@@ -115,7 +115,7 @@ def test_a_killed_run_resumes_to_the_same_model(
 
 @pytest.mark.full
 def test_a_lost_journal_is_reported(study: Study) -> None:
-    """The training begins again, which costs a private data set its budget twice."""
+    """The training begins again, which costs a private dataset its budget twice."""
     run = study.held_in(3, "simulate", study.scenario)
     aggregator = run.pid("aggregator")
     os.kill(aggregator, signal.SIGSTOP)

@@ -51,7 +51,7 @@ def complete(guest: guests.Guest, hub: sites.Hub) -> None:
 
 
 def write_private_training(directory: Path, guest: guests.Guest) -> Path:
-    """Write a training with a reviewed trainer. The guest gets its data set and rule as /srv/visits.yaml."""
+    """Write a training with a reviewed trainer. The guest gets its dataset and rule as /srv/visits.yaml."""
     example = sites.write_training(directory, rounds=1, client_app=trainers.CLIENT_APP, dataset="visits")
     initial = federations.INITIAL_ARRAYS.replace(', "bias": np.zeros(3, np.float32)', "")
     (example / "app" / "tiny" / "server_app.py").write_text(initial)

@@ -486,7 +486,7 @@ def test_the_release_of_a_handout_keeps_the_forest_plot_by_site(trial: Path, tmp
 def test_a_private_data_set_is_refused(trial: Path, tmp_path: Path) -> None:
     (trial / "edges/privacy.yaml").write_text("{unit: Record, parts: 2, replyTime: WhenReady}")
     ended = command(tmp_path, "simulate", "trial", "--private", "-o", "json")
-    assert "it cannot use a private data set" in json.loads(ended.stdout)["message"], ended.stdout
+    assert "it cannot use a private dataset" in json.loads(ended.stdout)["message"], ended.stdout
 
 
 @pytest.mark.full

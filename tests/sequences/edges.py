@@ -134,7 +134,7 @@ class Edge:
 
     def _decide(self, assignment: assignments.Assignment) -> decision.Decision:
         if not self.has_dataset:
-            message = f"{self.name} offers no data set {DATASET} now; ask its owner to declare it"
+            message = f"{self.name} offers no dataset {DATASET} now; ask its owner to declare it"
             return decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
         for earlier, decided in self._decisions:
             if earlier == assignment:

@@ -200,7 +200,7 @@ async def sentences_are_true(world: World) -> None:
         if not training.has_ended:
             messages = " ".join(condition.message for condition in training.status.conditions)
             assert "missing: none" not in messages and "waiting for none" not in messages, messages
-            assert "correct the data set" not in messages, messages
+            assert "correct the dataset" not in messages, messages
         if why.reason in ("ImageNotPulled", "StorageFull"):
             assert why.reason in _hub_obstacles(world, training), _story(training)
         for entry in training.clusters:

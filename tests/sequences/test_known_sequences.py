@@ -246,7 +246,7 @@ def test_who_stops_a_failed_training_frees_its_edges(story: Story) -> None:
         story.run(story.world.retry(FIRST))
 
 
-@pytest.mark.promise("A training waits while an owner deletes a data set and declares it again")
+@pytest.mark.promise("A training waits while an owner deletes a dataset and declares it again")
 @pytest.mark.parametrize(("minimum", "seconds", "phase"), [(2, 1000, "Waiting"), (1, 70, "Running")])
 def test_a_deleted_data_set_is_waited_for(story: Story, minimum: int, seconds: int, phase: str) -> None:
     story.train(minimum=minimum)

@@ -1,4 +1,4 @@
-"""Prints a line for each public data set: the federation, the pooled data, and each site alone.
+"""Prints a line for each public dataset: the federation, the pooled data, and each site alone.
 
 It exits with 1 if the federation is further behind than the tolerance.
 

@@ -182,7 +182,7 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     datasets:
-                      description: datasets are the data sets that match, by spec.name; without it, all. No default.
+                      description: datasets are the datasets that match, by spec.name; without it, all. No default.
                         At most 256 items. May change at any time.
                       items:
                         maxLength: 63
@@ -455,8 +455,8 @@ spec:
                           nullable: true
                         trainer:
                           description: trainer trusts the rule's apps to clip each person's change. On a private
-                            data set, such an app runs once, and the gate adds noise to its sum. Other data sets
-                            are refused, and so are trainings under release.filters. The rule needs apps, and images
+                            dataset, such an app runs once, and the gate adds noise to its sum. Other datasets are
+                            refused, and so are trainings under release.filters. The rule needs apps, and images
                             without *. Without this field, copies of the app run. No default. One of Reviewed. May
                             change at any time.
                           enum:
@@ -522,7 +522,7 @@ spec:
                           x-kubernetes-int-or-string: true
                           nullable: true
                         minimumExamples:
-                          description: minimumExamples is how many examples a data set must have at least. No default.
+                          description: minimumExamples is how many examples a dataset must have at least. No default.
                             Range 1 to 9007199254740992. May change at any time.
                           maximum: 9007199254740992
                           minimum: 1
@@ -549,7 +549,7 @@ spec:
                       description: queue lets Kueue decide when clients run. Without Kueue they run at once, and
                         the policy's status says QueueIgnored. An edge on a single machine refuses the training.
                         If several rules with a queue allow a training, the first by the names of policy and rule
-                        applies. A change moves clients when they wait. For a private data set, one Job holds the
+                        applies. A change moves clients when they wait. For a private dataset, one Job holds the
                         quota of all copies with pods that are never scheduled. That does not work beside a LocalQueue
                         named default. No default. May change at any time.
                       properties:
@@ -630,7 +630,7 @@ spec:
                           nullable: true
                         metricNames:
                           description: metricNames are the metrics that may leave, each as one number; lists never
-                            do. num-examples is always sent, and is the data set's spec.declare.examples. Default
+                            do. num-examples is always sent, and is the dataset's spec.declare.examples. Default
                             ["accuracy", "loss"]. At most 64 items. May change at any time.
                           items:
                             maxLength: 253
@@ -656,7 +656,7 @@ spec:
                           type: string
                           nullable: true
                         minimumExamples:
-                          description: minimumExamples is how many examples the data set must declare for anything
+                          description: minimumExamples is how many examples the dataset must declare for anything
                             to leave. A reply for which the app reports fewer is stopped too. No default. Range
                             1 to 9007199254740992. May change at any time.
                           maximum: 9007199254740992
@@ -680,9 +680,9 @@ spec:
                           type: string
                           nullable: true
                         epsilon:
-                          description: 'epsilon is the most that one training spends of a private data set''s budget;
-                            without it, all. On such a data set, clipNorm (default: 0.1) limits the change of each
-                            copy, or for a reviewed trainer of each person. Other data sets are refused. No default.
+                          description: 'epsilon is the most that one training spends of a private dataset''s budget;
+                            without it, all. On such a dataset, clipNorm (default: 0.1) limits the change of each
+                            copy, or for a reviewed trainer of each person. Other datasets are refused. No default.
                             At most 42 characters. May change at any time.'
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
@@ -856,7 +856,7 @@ spec:
                           - Service
                           type: string
                         dataset:
-                          description: dataset is the data set, by spec.name. At most 400 characters. Set by the
+                          description: dataset is the dataset, by spec.name. At most 400 characters. Set by the
                             edge agent.
                           maxLength: 400
                           type: string
@@ -973,7 +973,7 @@ spec:
                         agent.
                       properties:
                         columns:
-                          description: columns is spec.columns of the data set. Set by the edge agent.
+                          description: columns is spec.columns of the dataset. Set by the edge agent.
                           properties:
                             person:
                               description: person is the column that has the same value in all rows of a person.

@@ -48,7 +48,7 @@ spec:
       - DELETE
   validations:
   - expression: request.resource.resource == "persistentvolumeclaims"
-    message: this would delete the volumes, data sets and policies of the edge; first remove the agent with hanse
+    message: this would delete the volumes, datasets and policies of the edge; first remove the agent with hanse
       leave, helm uninstall or kubectl delete -k OVERLAY
     reason: Forbidden
   - expression: 'request.resource.resource != "persistentvolumeclaims" || oldObject.metadata.name != "hanse-gate"

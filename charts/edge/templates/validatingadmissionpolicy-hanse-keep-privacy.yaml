@@ -34,9 +34,9 @@ spec:
   validations:
   - expression: '!has(params.spec.privacy) || ''privacy'' in variables.fields'
     messageExpression: '''this version of Hanse would ignore spec.privacy of EdgeDataset '' + params.metadata.name
-      + ''; keep the newer version, or first delete this data set'''
+      + ''; keep the newer version, or first delete this dataset'''
     reason: Forbidden
   - expression: '!has(dyn(params).spec.columns) || ''columns'' in variables.fields'
     messageExpression: '''this version of Hanse would ignore spec.columns of EdgeDataset '' + params.metadata.name
-      + ''; keep the newer version, or first delete this data set'''
+      + ''; keep the newer version, or first delete this dataset'''
     reason: Forbidden

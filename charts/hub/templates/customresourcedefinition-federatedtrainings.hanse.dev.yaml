@@ -63,7 +63,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: FederatedTraining trains one model on the edge clusters that have a data set.
+        description: FederatedTraining trains one model on the edge clusters that have a dataset.
         required:
         - spec
         properties:
@@ -228,7 +228,7 @@ spec:
                 - rounds
                 type: object
               dataset:
-                description: dataset is the data set that an edge must offer, by name. Required. At most 63 characters.
+                description: dataset is the dataset that an edge must offer, by name. Required. At most 63 characters.
                   Cannot change after creation.
                 maxLength: 63
                 minLength: 1
@@ -885,7 +885,7 @@ spec:
                         pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                         type: string
                       delta:
-                        description: delta has no effect, and no edge checks it. A private data set uses its own
+                        description: delta has no effect, and no edge checks it. A private dataset uses its own
                           delta. No default. At most 11 characters. Cannot change after creation.
                         maxLength: 11
                         pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
@@ -898,7 +898,7 @@ spec:
                         type: string
                       clippingNorm:
                         description: clippingNorm is the L2 norm that updates are clipped to. It has an effect only
-                          on a private data set. No default. At most 42 characters. Cannot change after creation.
+                          on a private dataset. No default. At most 42 characters. Cannot change after creation.
                         maxLength: 42
                         pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                         type: string
@@ -911,10 +911,10 @@ spec:
                     description: secureAggregation makes the gates add random masks to their updates, which cancel
                       in the sum. So the hub learns only the average of the model's arrays, and the sum of other
                       arrays and of those in replies to queries. The members are the 3 to 100 clusters that are
-                      connected at the start. All get the same model and config. Updates are weighted by each data
-                      set's spec.declare.examples. That count and metrics are not masked. A value takes 8 bytes;
-                      in float32 arrays of 16,384 values or more it takes 4, and may change by 64 in a round. No
-                      default. One of Required. Cannot change after creation.
+                      connected at the start. All get the same model and config. Updates are weighted by each dataset's
+                      spec.declare.examples. That count and metrics are not masked. A value takes 8 bytes; in float32
+                      arrays of 16,384 values or more it takes 4, and may change by 64 in a round. No default. One
+                      of Required. Cannot change after creation.
                     enum:
                     - Required
                     type: string

@@ -135,7 +135,7 @@ spec:
                 type: boolean
               clusters:
                 description: 'clusters selects edges that serve the model to their own users. They need the training''s
-                  data set, and a rule of the owner''s EdgePolicy with `serve: Allow`. Each edge applies rollout
+                  dataset, and a rule of the owner''s EdgePolicy with `serve: Allow`. Each edge applies rollout
                   to a newer model, with metrics of its own data. steps, tls and allowedNamespaces do not apply
                   to edges. Without clusters, no edge serves. No default. May change at any time.'
                 properties:
@@ -609,7 +609,7 @@ spec:
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's data set. At most 63 characters. Set by the hub.
+                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -694,7 +694,7 @@ spec:
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's data set. At most 63 characters. Set by the hub.
+                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -768,7 +768,7 @@ spec:
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's data set. At most 63 characters. Set by the hub.
+                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$

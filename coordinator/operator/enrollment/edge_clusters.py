@@ -1,4 +1,4 @@
-"""Reads and writes EdgeCluster resources: membership, certificate, connection and offered data sets.
+"""Reads and writes EdgeCluster resources: membership, certificate, connection and offered datasets.
 
 Several parts of the hub report about a cluster. Each changes only its own part of the status. A certificate
 ends by revocation or by time, without any other event, so its condition follows from the resource and the

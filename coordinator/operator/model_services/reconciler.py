@@ -171,7 +171,7 @@ class ModelServices:
         self._notify(lambda resource: resource["spec"]["model"]["training"] == key[1], key[0])
 
     def _on_cluster_changed(self, resource: Mapping[str, Any], *, is_gone: bool = False) -> None:
-        """An EdgeCluster has changed. Its labels, data sets and membership matter here."""
+        """An EdgeCluster has changed. Its labels, datasets and membership matter here."""
         name = str(resource["metadata"]["name"])
         previous = self._edges.clusters.pop(name, None)
         if not is_gone:

@@ -177,7 +177,7 @@ def state_of(edges: Sequence[Edge]) -> server_pods.State:
     others answer.
     """
     if not edges:
-        why = "No accepted cluster has the training's data set and the labels in spec.clusters.selector."
+        why = "No accepted cluster has the training's dataset and the labels in spec.clusters.selector."
         return server_pods.State(Progress.RECONCILING, Reason.NO_CLUSTER_SERVES, why)
     entries = [entry(edge, {}) for edge in edges]
     answering = sum(edge.answers for edge in edges)

@@ -150,7 +150,7 @@ def check_dataset_offered(training: snapshot.Training, cluster: snapshot.Cluster
     return Finding(
         State.EXCLUDED,
         Reason.DATASET_NOT_OFFERED,
-        f"It does not offer the data set {training.spec.dataset} ({offers}); its owner can declare an "
+        f"It does not offer the dataset {training.spec.dataset} ({offers}); its owner can declare an "
         "EdgeDataset of this name, or spec.dataset can name another.",
     )
 
@@ -176,7 +176,7 @@ CHECKS_WITH_ASSIGNMENT: tuple[Check, ...] = (
     check_agent_capabilities,
 )
 """The checks that a cluster with an assignment can still fail. The training waits for a lost connection, and
-the cluster reports problems with its data set itself.
+the cluster reports problems with its dataset itself.
 """
 
 
@@ -187,7 +187,7 @@ def select(snap: snapshot.Snapshot) -> tuple[Membership, ...]:
     passes the checks, unless the cluster is lost and another one could take the slot.
     """
     before = snap.training.placed_before()
-    # A cluster keeps its assignment while it is disconnected, its policy refuses or its data set is missing,
+    # A cluster keeps its assignment while it is disconnected, its policy refuses or its dataset is missing,
     # because without an assignment its client's saved state is deleted.
     assigned_names = before | snap.reports.keys()
     assigned_names |= {

@@ -197,11 +197,11 @@ class SlotWait:
 class Cluster:
     """A cluster of the federation: its EdgeCluster and its session.
 
-    offered: the names of its data sets, each with the declared number of examples, if any.
+    offered: the names of its datasets, each with the declared number of examples, if any.
     wait: why the training gets none of its slots now.
     disconnected_at: Unix seconds.
     left: it has left the federation.
-    keeps_results: the names of the data sets whose owner keeps the results of ClientApps.
+    keeps_results: the names of the datasets whose owner keeps the results of ClientApps.
     lacks: what its last agent could not do.
     lacks_ca: the hub has replaced its CA, and the owner has not confirmed the new one.
     processor, python: those of its clients; empty if unknown.
@@ -475,7 +475,7 @@ def _with_dataset(snap: Snapshot) -> list[Cluster]:
 
 
 def has_older_agent(snap: Snapshot) -> bool:
-    """Return whether a cluster with the data set takes the lock's first variant, with or without a GPU."""
+    """Return whether a cluster with the dataset takes the lock's first variant, with or without a GPU."""
     return any(cluster.processor and not cluster.python for cluster in _with_dataset(snap))
 
 

@@ -202,7 +202,7 @@ def _summary(
 ) -> training_api.TrainingSummary:
     """Return the values of the print columns. Clusters `2/3` means that one is missing, selected or not.
 
-    A cluster without the data set is not missing, unless it has taken part.
+    A cluster without the dataset is not missing, unless it has taken part.
     """
     spec = snap.training.spec
     unconcerned = {cluster.name for cluster in snap.clusters if spec.dataset not in cluster.offered}
@@ -579,7 +579,7 @@ def _cluster(
         elif before.last_update_at or (_contributed(progress) if progress else plan.failure is None):
             state, otherwise = State.COMPLETED, "It took part until the training ended."
             if _keeps_results(membership.cluster, snap):
-                otherwise += " What its ClientApp has written stays there; ask the data set's owner."
+                otherwise += " What its ClientApp has written stays there; ask the dataset's owner."
         else:
             state = State.FAILED if reason else State.SELECTED
             otherwise = "The training ended before a reply of this cluster counted."

@@ -488,14 +488,14 @@ def _agent_status(hello: pb.AgentHello, protocol_version: int) -> api.AgentStatu
 
 
 def _set_offers(offers: pb.OfferedDatasets, status: edge_clusters.Status) -> None:
-    """List the offered data sets, except those that do not fit into the status. Raises: Denied."""
+    """List the offered datasets, except those that do not fit into the status. Raises: Denied."""
     by_name = {entry.name: _dataset_status(entry) for entry in offered.that_fit(offers.datasets)}
     status.datasets = tuple(by_name[name] for name in sorted(by_name))
 
 
 def _dataset_status(entry: pb.OfferedDataset) -> api.ClusterDataset:
     if not identities.is_label(entry.name):
-        raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a data set's name is no DNS label")
+        raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a dataset's name is no DNS label")
     rules = entry.rules[: api.MAXIMUM_RULES]
     dataset = api.ClusterDataset(
         name=entry.name,

@@ -127,14 +127,14 @@ class AgentLinks:
                 agent.link.has_updates.set()
 
     def offered(self, cluster: str) -> None:
-        """The cluster has sent the list of its data sets, which may be empty."""
+        """The cluster has sent the list of its datasets, which may be empty."""
         agent = self._agents[cluster]
         if not agent.has_offered:
             agent.has_offered = True
             self._on_change(cluster)
 
     def connected(self, cluster: str) -> bool:
-        """Whether the cluster has a session and has sent its list of data sets. Before that, the planner
+        """Whether the cluster has a session and has sent its list of datasets. Before that, the planner
         cannot use it.
         """
         return self.has_session(cluster) and self._agents[cluster].has_offered

@@ -76,7 +76,7 @@ class AgentPaths:
 
     @property
     def data(self) -> pathlib.Path:
-        """Data sets that come from ConfigMaps."""
+        """Datasets that come from ConfigMaps."""
         return self.state_directory / "data"
 
     @property
@@ -214,7 +214,7 @@ def build_process(
 ) -> interface.Workload:
     """Return the workload of a client as a local process.
 
-    results: the directory for results that the data set's owner names; each training has its own directory in
+    results: the directory for results that the dataset's owner names; each training has its own directory in
         it.
     files: see `ClientConfig.files_directory`.
     state_key: the key that encrypts saved state; the same each time this client starts.
@@ -267,7 +267,7 @@ def build_pod(
     Raises: offers.DatasetUnavailable; pydantic.ValidationError if run_config contains anything but scalars.
     """
     if offer.mount is None:
-        raise offers.DatasetUnavailable(offer.unavailable or f"data set {offer.name} has no volume")
+        raise offers.DatasetUnavailable(offer.unavailable or f"dataset {offer.name} has no volume")
     client_config = _build_config(
         assignment,
         cluster=settings.cluster,
@@ -420,7 +420,7 @@ def make_gate_mark(gate: interface.Destination, pass_files: Mapping[str, bytes])
 
 
 def make_labels(assignment: assignments.Checked) -> dict[str, str]:
-    """Return the labels with an object's training and data set."""
+    """Return the labels with an object's training and dataset."""
     return {
         "hanse.dev/training": assignment.name,
         "hanse.dev/training-namespace": assignment.namespace,

@@ -227,7 +227,7 @@ class Environments:
         return ""
 
     async def _claims_of(self, dataset: str) -> tuple[str, ...]:
-        """Return the claim from which a client mounts a data set, if any. Raises: KubernetesError."""
+        """Return the claim from which a client mounts a dataset, if any. Raises: KubernetesError."""
         for manifest in (await self._api.list("EdgeDataset", self._settings.namespace)).items:
             with contextlib.suppress(pydantic.ValidationError, volumes.NotMountable, KeyError):
                 if manifest["spec"]["name"] == dataset:

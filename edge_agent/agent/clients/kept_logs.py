@@ -1,7 +1,7 @@
 """Limits how long the logs of ended clients stay in the edge's namespace.
 
-A client's pod is removed with its log. The runtime keeps the last lines in a ConfigMap, so that the data
-set's owner can read what an app did. They may contain data, and never leave the edge.
+A client's pod is removed with its log. The runtime keeps the last lines in a ConfigMap, so that the
+dataset's owner can read what an app did. They may contain data, and never leave the edge.
 """
 
 from __future__ import annotations

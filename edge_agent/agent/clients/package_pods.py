@@ -40,7 +40,7 @@ class Prepared:
     exit_addresses: what `Settings.exit_address` resolves to. proxy: the URL of the HTTP proxy, if any.
     mirror_ips: what the hosts of the owner's mirrors resolve to. hub_wheels: see `decision.Allowed`.
     binds_claim: the claim for packages has no volume yet, and gets one where this pod runs.
-    near_claims: of the data set, if the pod binds the claim.
+    near_claims: of the dataset, if the pod binds the claim.
     """
 
     lock: bytes

@@ -28,6 +28,7 @@ Setup = Mapping[str, str]
 ANNOTATION = "hanse.dev/setup"
 
 DATASET, LIMITS, WHEELS, POD, NETWORK_CHECK = "data set", "limits", "wheels", "pod", "network check"
+"""The keys of a setup. Running Jobs store them in their annotation, so their spelling must not change."""
 
 REVISION, DATA = "revision", "data"
 
@@ -55,7 +56,7 @@ def describe_client(assignment: assignments.Checked, allowed: decision.Allowed) 
 
 
 def of_offer(offer: offers.Offer) -> Setup:
-    """Return the part for the data set. Fields without a value are left out, so a new one changes nothing."""
+    """Return the part for the dataset. Fields without a value are left out, so a new one changes nothing."""
     offer_fields = {field.name: getattr(offer, field.name) for field in dataclasses.fields(offer)}
     if offer.mount is not None:
         offer_fields["node_config"] = offers.node_config(offer, pathlib.Path(offer.mount.path))

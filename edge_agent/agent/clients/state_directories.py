@@ -50,7 +50,7 @@ def _read_owner(directory: pathlib.Path) -> state_ownership.Owner | None:
 
 
 def _read_earlier_owner(directory: pathlib.Path) -> state_ownership.Owner:
-    """Up to 0.6.0, only the last client's configuration names the data set."""
+    """Up to 0.6.0, only the last client's configuration names the dataset."""
     try:
         configuration = json.loads((directory / client_workloads.CONFIG_NAME).read_bytes())
         return {client_workloads.DATASET_LABEL: configuration["dataset"]}

@@ -1,7 +1,7 @@
 """Decides whose a client's saved state is, on a cluster and on a machine. Pure.
 
 State is stored by the assignment's uid, and the hub chooses that. An app can write rows and code into its
-state. So the state must not reach another data set, whose rule may release more, or another app, which the
+state. So the state must not reach another dataset, whose rule may release more, or another app, which the
 owner may have reviewed. An honest hub changes neither after a training has begun.
 """
 

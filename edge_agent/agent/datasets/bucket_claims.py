@@ -1,6 +1,6 @@
-"""Copies data sets from S3 buckets to PersistentVolumeClaims, and deletes claims that no data set needs.
+"""Copies datasets from S3 buckets to PersistentVolumeClaims, and deletes claims that no dataset needs.
 
-For each data set it creates a claim, starts a pod that fetches the objects, and annotates the claim when they
+For each dataset it creates a claim, starts a pod that fetches the objects, and annotates the claim when they
 are complete. All progress is stored in the API server, so a restarted agent continues where the last one
 stopped. Only the fetching pod mounts the owner's Secret. `buckets` builds the objects and messages, and
 `edge_agent.fetch` runs in the pod.
@@ -68,7 +68,7 @@ class _Progress:
 
 
 class BucketClaims:
-    """The claims for all data sets in buckets, in one namespace."""
+    """The claims for all datasets in buckets, in one namespace."""
 
     def __init__(
         self, api: client.Client, runtime: interface.Runtime, settings: FetchSettings, rng: random.Random
@@ -112,7 +112,7 @@ class BucketClaims:
         return dataclasses.replace(state, fetch=fetch.name)
 
     async def prune(self, objects: owner_objects.Owned) -> None:
-        """Delete claims and stop fetches that no data set needs. Those of invalid data sets are kept."""
+        """Delete claims and stop fetches that no dataset needs. Those of invalid datasets are kept."""
         fetches = (
             buckets.plan_fetch(dataset)
             for dataset in objects.datasets

@@ -1,9 +1,9 @@
-"""Builds the claim and the fetching pod for a data set in an S3 bucket, and the messages about them. Pure.
+"""Builds the claim and the fetching pod for a dataset in an S3 bucket, and the messages about them. Pure.
 
 A client can connect only to its hub, so it cannot read the bucket. A separate pod fetches the objects into a
 claim. Only this pod has the owner's Secret and access to the storage. The claim's name is a hash of all
 settings of the bucket and of the owner's latest reload: a change leads to a new claim, and a claim that is
-marked as fetched always has the data that its data set describes.
+marked as fetched always has the data that its dataset describes.
 """
 
 from __future__ import annotations
@@ -54,7 +54,7 @@ class NotFetchable(Exception):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Fetch:
-    """The bucket settings of one data set. `name` is that of the claim and of the workload."""
+    """The bucket settings of one dataset. `name` is that of the claim and of the workload."""
 
     name: str
     dataset: str
@@ -80,14 +80,14 @@ class Fetch:
             number = parts.port
         except ValueError:
             raise NotFetchable(
-                f"data set {self.dataset} is stored at {self.endpoint}, which has no valid port; correct "
+                f"dataset {self.dataset} is stored at {self.endpoint}, which has no valid port; correct "
                 "spec.volume.s3.endpoint"
             ) from None
         return number or (443 if parts.scheme == "https" else 80)
 
 
 def plan_fetch(dataset: api.EdgeDataset) -> Fetch | None:
-    """Return the bucket settings of a data set; None if it is not in a bucket."""
+    """Return the bucket settings of a dataset; None if it is not in a bucket."""
     volume = dataset.spec.volume.s3
     if volume is None:
         return None
@@ -142,7 +142,7 @@ def workload(
     host, number = proxies.place(proxy) if proxy else (fetch.host, fetch.port)
     destinations = tuple(interface.Destination(ip, number) for ip in ips)
     if refusal := next(filter(None, map(_why_closed, destinations)), ""):
-        raise NotFetchable(f"data set {fetch.dataset} is stored at {fetch.endpoint}, and {refusal}")
+        raise NotFetchable(f"dataset {fetch.dataset} is stored at {fetch.endpoint}, and {refusal}")
     volume = fetch.volume
     secret = volume.secret_name
     claim = {"persistentVolumeClaim": {"claimName": fetch.name}}
@@ -220,24 +220,22 @@ def mark(words: str) -> str:
         return "{}"
 
 
-# --- messages for the data set's owner
+# --- messages for the dataset's owner
 
 
 def being_fetched(fetch: Fetch) -> str:
-    return (
-        f"data set {fetch.dataset} is being fetched from {fetch.volume.url}; clients wait until all is here"
-    )
+    return f"dataset {fetch.dataset} is being fetched from {fetch.volume.url}; clients wait until all is here"
 
 
 def waiting(fetch: Fetch, why: str) -> str:
     """Return the message while the fetch has to wait. `why` is a sentence of the runtime."""
-    return f"data set {fetch.dataset} waits to be fetched from {fetch.volume.url}: {why}"
+    return f"dataset {fetch.dataset} waits to be fetched from {fetch.volume.url}: {why}"
 
 
 def failed(fetch: Fetch, why: str) -> str:
     """Return the message after a failure. The fetch is retried."""
     return (
-        f"data set {fetch.dataset} cannot be fetched from {fetch.volume.url}: {why.rstrip('.')}; it is tried "
+        f"dataset {fetch.dataset} cannot be fetched from {fetch.volume.url}: {why.rstrip('.')}; it is tried "
         "again every few minutes, and at once when the EdgeDataset changes"
     )
 
@@ -252,7 +250,7 @@ def why_ended(exited: interface.Exited) -> str:
 
 def not_claimed(fetch: Fetch, why: str) -> str:
     """Return the message if the API server rejects the claim. `why` is its error."""
-    return f"data set {fetch.dataset} cannot be fetched: {why.rstrip('.')}; correct spec.volume.s3.sizeLimit"
+    return f"dataset {fetch.dataset} cannot be fetched: {why.rstrip('.')}; correct spec.volume.s3.sizeLimit"
 
 
 def not_allowed(fetch: Fetch, why: str) -> str:
@@ -260,7 +258,7 @@ def not_allowed(fetch: Fetch, why: str) -> str:
     server's error.
     """
     return (
-        f"data set {fetch.dataset} cannot be fetched: {why.rstrip('.')}; raise the namespace's quota, or "
+        f"dataset {fetch.dataset} cannot be fetched: {why.rstrip('.')}; raise the namespace's quota, or "
         "apply the manifests of this version of the agent"
     )
 
@@ -298,11 +296,11 @@ def not_resolved(fetch: Fetch, proxy: str = "") -> str:
     """Return the message if the name of the storage, or of the proxy to it, does not resolve."""
     if proxy:
         return (
-            f"data set {fetch.dataset} is fetched through the HTTP proxy {proxies.place(proxy)[0]}, whose "
+            f"dataset {fetch.dataset} is fetched through the HTTP proxy {proxies.place(proxy)[0]}, whose "
             "name cannot be resolved; write its IP address (`hanse join --proxy http://IP:PORT --apply`)"
         )
     return (
-        f"data set {fetch.dataset} is stored at {fetch.endpoint}, and the name {fetch.host} cannot be "
+        f"dataset {fetch.dataset} is stored at {fetch.endpoint}, and the name {fetch.host} cannot be "
         "resolved; correct spec.volume.s3.endpoint, write an IP address there, or let NetworkPolicy "
         "hanse-agent reach the name server"
     )
@@ -314,7 +312,7 @@ def is_nearby(ips: Sequence[str]) -> bool:
 
 
 def _title(fetch: Fetch) -> str:
-    return f"data set {fetch.dataset} is fetched into claim {fetch.name}"
+    return f"dataset {fetch.dataset} is fetched into claim {fetch.name}"
 
 
 def _is_address(host: str) -> bool:

@@ -1,4 +1,4 @@
-"""Converts EdgeDataset resources to offers: what the hub may know about a data set, and where its files are.
+"""Converts EdgeDataset resources to offers: what the hub may know about a dataset, and where its files are.
 
 Only the declared metadata is sent to the hub, never the data. Processes can use host paths and ConfigMaps.
 `agent/owner_objects` builds the offers for pods.
@@ -29,7 +29,7 @@ _MOST_COUNTED_FILES = 200
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Offer:
-    """One data set as offered. Either `directory`, `files` or `mount` has the place of its files, or
+    """One dataset as offered. Either `directory`, `files` or `mount` has the place of its files, or
     `unavailable` the reason why they cannot be used.
 
     examples, schema_digest: as the owner declares them; None if not declared.
@@ -39,7 +39,7 @@ class Offer:
     unavailable: a sentence for users that ends with the next step; None if the data is available.
     pending: the data is being fetched, and trainings wait for it.
     results, results_mount: where results stay at the edge, for a process and for a pod; None: nowhere.
-    protection: set if the data set is private.
+    protection: set if the dataset is private.
     mounted_bytes: the size of the data behind `mount`, if the agent knows it. Only the owner learns it.
     reload: the owner's latest step that makes clients read the data again; empty if there was none.
     content: changes with the data behind `directory` or `mount`, as far as the agent sees them.
@@ -68,7 +68,7 @@ class Offer:
 def read(
     datasets: Iterable[api.EdgeDataset], config_maps: Sequence[manifests.ConfigMap]
 ) -> tuple[Offer, ...]:
-    """Return the offers, by name. If two data sets have one name, the first by object name is used."""
+    """Return the offers, by name. If two datasets have one name, the first by object name is used."""
     offers: dict[str, Offer] = {}
     for dataset in sorted(datasets, key=lambda dataset: (dataset.namespace or "", dataset.name)):
         offers.setdefault(dataset.spec.name, _offer(dataset, config_maps))
@@ -76,7 +76,7 @@ def read(
 
 
 def declared(spec: api.EdgeDatasetSpec) -> Offer:
-    """Return the offer of a data set without its volume."""
+    """Return the offer of a dataset without its volume."""
     for_app = {key: value for key, value in spec.node_config.items() if not _is_reserved(key)}
     return Offer(
         name=spec.name,
@@ -126,7 +126,7 @@ def adapt_to_training(
 
 
 def size_of(offer: Offer) -> int | None:
-    """Return the bytes of a data set; None if the agent cannot see them, or would need long to count."""
+    """Return the bytes of a dataset; None if the agent cannot see them, or would need long to count."""
     if offer.files is not None:
         return sum(map(len, offer.files.values()))
     if offer.directory is None:
@@ -143,7 +143,7 @@ def size_of(offer: Offer) -> int | None:
 
 
 def list_ignored(spec: api.EdgeDatasetSpec) -> list[str]:
-    """Return a sentence about each part of a data set that has no effect."""
+    """Return a sentence about each part of a dataset that has no effect."""
     ignored = []
     if reserved := [key[:63] for key in spec.node_config if _is_reserved(key)]:
         ignored.append(
@@ -175,12 +175,12 @@ def place(offer: Offer, directory: pathlib.Path) -> pathlib.Path:
     if offer.directory is not None:
         if not offer.directory.is_dir():
             raise DatasetUnavailable(
-                f"data set {offer.name} is stored at {offer.directory}, which does not exist; "
+                f"dataset {offer.name} is stored at {offer.directory}, which does not exist; "
                 "ask its owner to correct spec.volume.hostPath"
             )
         return offer.directory
     if offer.files is None:
-        raise DatasetUnavailable(offer.unavailable or f"data set {offer.name} has no volume")
+        raise DatasetUnavailable(offer.unavailable or f"dataset {offer.name} has no volume")
     target = directory / f"{offer.name}-{digest_files(offer.files)}"
     if not target.is_dir():
         directory.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -211,7 +211,7 @@ def named_files(offer: Offer) -> tuple[str, ...]:
 
 
 class DatasetUnavailable(Exception):
-    """The data set is declared, but its data is not available. The text is a sentence for users."""
+    """The dataset is declared, but its data is not available. The text is a sentence for users."""
 
 
 def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap]) -> Offer:
@@ -225,7 +225,7 @@ def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap])
         kind = sources.kind_of(spec.volume)
         return dataclasses.replace(
             offer,
-            unavailable=f"data set {spec.name} is in a volume of kind {kind}, which needs Kubernetes; "
+            unavailable=f"dataset {spec.name} is in a volume of kind {kind}, which needs Kubernetes; "
             "use hostPath or configMap on a machine and in simulations",
         )
     config_map_name = spec.volume.config_map.name
@@ -237,7 +237,7 @@ def _offer(dataset: api.EdgeDataset, config_maps: Sequence[manifests.ConfigMap])
             return dataclasses.replace(offer, files=files)
     return dataclasses.replace(
         offer,
-        unavailable=f"data set {spec.name} is stored in ConfigMap {config_map_name}, which does not exist in "
+        unavailable=f"dataset {spec.name} is stored in ConfigMap {config_map_name}, which does not exist in "
         f"namespace {dataset.namespace}; ask its owner to add it",
     )
 

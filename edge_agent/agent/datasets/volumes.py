@@ -1,4 +1,4 @@
-"""Builds the mounts of a data set for a pod, or returns why it cannot be mounted. Pure."""
+"""Builds the mounts of a dataset for a pod, or returns why it cannot be mounted. Pure."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ class NotMountable(Exception):
 
 
 def mount(dataset: api.EdgeDataset) -> interface.Mount:
-    """Return the read-only mount of a data set.
+    """Return the read-only mount of a dataset.
 
     Raises: NotMountable.
     """
@@ -29,7 +29,7 @@ def mount(dataset: api.EdgeDataset) -> interface.Mount:
         path.is_relative_to(place) for place in RESERVED
     ):
         raise NotMountable(
-            f"data set {spec.name} is to be mounted at {path}, which a client needs for itself; "
+            f"dataset {spec.name} is to be mounted at {path}, which a client needs for itself; "
             "choose another spec.mountPath, such as /data"
         )
     if (fetch := buckets.plan_fetch(dataset)) is not None:
@@ -42,12 +42,12 @@ def mount(dataset: api.EdgeDataset) -> interface.Mount:
     ):
         # Up to Kubernetes 1.34, a pod with one claim in two volumes never starts.
         raise NotMountable(
-            f"data set {spec.name} has its data and its results on the claim {data_claim.claim_name}; "
+            f"dataset {spec.name} has its data and its results on the claim {data_claim.claim_name}; "
             "name another claim in spec.results"
         )
     source = sources.describe(spec.volume)
     if source.pod_volume is None:
-        raise NotMountable(f"data set {spec.name} {source.why_not_mountable}")
+        raise NotMountable(f"dataset {spec.name} {source.why_not_mountable}")
     return interface.Mount(path, source.pod_volume, groups=spec.supplemental_groups or ())
 
 

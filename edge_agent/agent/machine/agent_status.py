@@ -23,7 +23,7 @@ class AgentStatus(pydantic.BaseModel, serialize_by_alias=True):
     is_connected: a session is open; otherwise `connection_error` may say why not.
     copy_seen_at: when the hub last said that a second agent has this edge's certificate.
     end: why the agent has ended for good. has_left: the hub has confirmed that this edge has left.
-    rules_problem, dataset_problems (by spec.name): why no client runs, at all or on a data set.
+    rules_problem, dataset_problems (by spec.name): why no client runs, at all or on a dataset.
     """
 
     version: str = ""

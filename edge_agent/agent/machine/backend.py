@@ -73,7 +73,7 @@ class MachineBackend(process_backend.ProcessBackend):
         self.capabilities = machine_capabilities.Capabilities(sandbox_problem="it has not been tried yet")
         self.disk_problem = ""
         self.file_problems: dict[str, str] = {}
-        """What the last start of a client has found among the files of a data set."""
+        """What the last start of a client has found among the files of a dataset."""
         self._environments = environments.Environments(config, settings)
         self.data_watch = data_watch.DataWatch()
         self._declared = owner_files.Resources()
@@ -118,7 +118,7 @@ class MachineBackend(process_backend.ProcessBackend):
         return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
 
     def _check(self, offer: offers.Offer) -> None:
-        """Refuse a data set that a sandbox may not see. Raises: offers.DatasetUnavailable."""
+        """Refuse a dataset that a sandbox may not see. Raises: offers.DatasetUnavailable."""
         self.file_problems.pop(offer.name, None)
         if not (fault := self.fault_of(offer)) and offer.directory is not None:
             fault = self.file_problems[offer.name] = data_checks.of_files(offer.directory)
@@ -209,7 +209,7 @@ class MachineBackend(process_backend.ProcessBackend):
         await asyncio.to_thread(self._remove_old_logs)
 
     def remove_leftovers(self) -> None:
-        """Remove what a killed agent has left, such as the parts of a private data set. No client may run."""
+        """Remove what a killed agent has left, such as the parts of a private dataset. No client may run."""
         for directory in (self.paths.data, self._at.building):
             processes.remove_tree(directory)
         self._remove_old_logs()

@@ -39,19 +39,19 @@ def of_offer(offer: offers.Offer, at: machine_paths.MachinePaths) -> str:
 
 
 def of_neighbours(offer: offers.Offer, declared: Sequence[offers.Offer]) -> str:
-    """Return what a client of this data set would see of another one that it must not; empty if nothing."""
+    """Return what a client of this dataset would see of another one that it must not; empty if nothing."""
     for other in (other for other in declared if other.name != offer.name):
-        # The copies of a private data set see only their parts.
+        # The copies of a private dataset see only their parts.
         if other.protection is not None and offer.protection is None:
             for path in (offer.directory, offer.results):
                 if path and other.directory and _overlap(path, other.directory):
                     return (
-                        f"its clients would read the private data set {other.name} through {path}; give each "
+                        f"its clients would read the private dataset {other.name} through {path}; give each "
                         "a directory of its own"
                     )
         if offer.directory and other.results and _overlap(offer.directory, other.results):
             return (
-                f"its clients would read the results of data set {other.name} in {other.results}; choose "
+                f"its clients would read the results of dataset {other.name} in {other.results}; choose "
                 "another directory for them"
             )
     return ""
@@ -68,8 +68,8 @@ def without_exposing(declared: Sequence[offers.Offer]) -> tuple[offers.Offer, ..
 
 
 def for_the_hub(offer: offers.Offer) -> str:
-    """Return the sentence about any fault of a data set. It names no file."""
-    return f"data set {offer.name} cannot be given to a client; its owner finds the cause with `hanse doctor`"
+    """Return the sentence about any fault of a dataset. It names no file."""
+    return f"dataset {offer.name} cannot be given to a client; its owner finds the cause with `hanse doctor`"
 
 
 def of_place(directory: pathlib.Path, at: machine_paths.MachinePaths) -> str:

@@ -1,4 +1,4 @@
-"""Notices that the files of a machine's data set have changed, by their names, sizes and times.
+"""Notices that the files of a machine's dataset have changed, by their names, sizes and times.
 
 Each change replaces the clients, which repeat their current call. Data that change all the time would then
 let no round end. So a change counts only once two scans agree, and each further one waits twice as long.

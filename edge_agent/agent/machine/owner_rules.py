@@ -1,4 +1,4 @@
-"""Reads a machine's data sets and policies: the owner's manifests, and the decisions of the owner's commands.
+"""Reads a machine's datasets and policies: the owner's manifests, and the decisions of the owner's commands.
 
 The commands never rewrite a manifest. So its comments stay, and a tool that deploys it removes no approval.
 """
@@ -77,7 +77,7 @@ def load(at: machine_paths.MachinePaths) -> list[Resource]:
         raise Unusable(unlisted[0])
     resources = [*(entry.resource for entry in loaded), *stops]
     names = [f"EdgePolicy {item.name}" for item in resources if isinstance(item, policy.EdgePolicy)]
-    names += [f"data set {item.spec.name}" for item in resources if isinstance(item, dataset.EdgeDataset)]
+    names += [f"dataset {item.spec.name}" for item in resources if isinstance(item, dataset.EdgeDataset)]
     if twin := next((name for name in names if names.count(name) > 1), None):  # one may lack a protection
         raise Unusable(f"in {at.resources}: {twin} is declared twice; remove or rename one")
     return [_annotated(resource, decided) for resource in resources]

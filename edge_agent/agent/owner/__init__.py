@@ -1,1 +1,1 @@
-"""Reads the owner's data sets and policies, and reports to the owner what waits and what runs."""
+"""Reads the owner's datasets and policies, and reports to the owner what waits and what runs."""

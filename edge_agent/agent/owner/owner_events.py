@@ -45,7 +45,7 @@ class _Reason(enum.StrEnum):
 class OwnerState:
     """Holds the facts from which the notices follow.
 
-    waiting: by the policy's name. budgets: by the data set's spec.name.
+    waiting: by the policy's name. budgets: by the dataset's spec.name.
     """
 
     owned: owner_objects.Owned

@@ -1,4 +1,4 @@
-"""Reads the owner's data sets and policies from a directory of manifests, for an edge without Kubernetes.
+"""Reads the owner's datasets and policies from a directory of manifests, for an edge without Kubernetes.
 
 `owner_watch` does the same in a cluster.
 """
@@ -26,7 +26,7 @@ Signature = tuple[tuple[str, int, int], ...]
 
 @dataclasses.dataclass(frozen=True)
 class Resources:
-    """The owner's data sets and policies at one moment.
+    """The owner's datasets and policies at one moment.
 
     config_maps: the data of those that policies refer to, by name.
     datasets: the manifests behind the offers, if they are files.
@@ -60,7 +60,7 @@ class Directory:
         self._lock = threading.Lock()
 
     def read(self) -> Resources:
-        """Return the current data sets and policies. Files are read only if one has changed. Blocks while
+        """Return the current datasets and policies. Files are read only if one has changed. Blocks while
         reading.
 
         Thread-safe: a second caller waits and gets the same result.
@@ -105,7 +105,7 @@ def resources_of(objects: Sequence[object]) -> Resources:
     datasets = [resource for resource in objects if isinstance(resource, dataset.EdgeDataset)]
     for resource in datasets:
         for sentence in offers.list_ignored(resource.spec):
-            _log.warning("part of a data set ignored", dataset=resource.spec.name, error=sentence)
+            _log.warning("part of a dataset ignored", dataset=resource.spec.name, error=sentence)
     return Resources(
         offers.read(datasets, config_maps),
         tuple(resource for resource in objects if isinstance(resource, policy.EdgePolicy)),

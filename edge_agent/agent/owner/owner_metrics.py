@@ -21,7 +21,7 @@ STOPPED = Metric(
 SENT_BYTES = Metric(
     "hanse_edge_sent_bytes_total", Kind.COUNTER, "Bytes of the messages that left the edge.", ("dataset",)
 )
-BUDGET = Metric("hanse_edge_budget_epsilon", Kind.GAUGE, "The budget of a private data set.", ("dataset",))
+BUDGET = Metric("hanse_edge_budget_epsilon", Kind.GAUGE, "The budget of a private dataset.", ("dataset",))
 BUDGET_LEFT = Metric(
     "hanse_edge_budget_left_epsilon", Kind.GAUGE, "The epsilon that is not spent yet.", ("dataset",)
 )

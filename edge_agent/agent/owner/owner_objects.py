@@ -1,6 +1,6 @@
 """Converts the owner's custom resources to offers and policies, and computes their statuses. Pure.
 
-The same models validate files. An invalid resource never allows more: an invalid data set is not offered, and
+The same models validate files. An invalid resource never allows more: an invalid dataset is not offered, and
 an invalid policy denies everything.
 """
 
@@ -31,7 +31,7 @@ _FAULT_CHARACTERS = 800
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Volume:
-    """What is known about one data set's volume. `exists` is None if it cannot be checked.
+    """What is known about one dataset's volume. `exists` is None if it cannot be checked.
 
     fetch: the name of the bucket fetch when the volume was checked; empty for other volumes.
     one_node: the volume is a claim that only pods on one node can mount at a time.
@@ -58,7 +58,7 @@ def fetching(message: str) -> Volume:
 class Owned:
     """The owner's resources as read.
 
-    shadowed: data sets, by object name, whose spec.name is already used by an older data set; the value is
+    shadowed: datasets, by object name, whose spec.name is already used by an older dataset; the value is
         the name of the older one.
     unreadable: what is wrong with each invalid resource, by "KIND NAME".
     invalid: those resources with their metadata and status, but without a spec.
@@ -84,7 +84,7 @@ def read(found_datasets: Iterable[Object], found_policies: Iterable[Object]) -> 
         except errors.ManifestError as error:
             unreadable[f"EdgeDataset {resource['metadata']['name']}"] = _fault(error)
             invalid.append(_without_spec(resource, datasets.EdgeDataset, datasets.EdgeDatasetStatus))
-            # It keeps its name, because a younger data set of that name may lack its protections.
+            # It keeps its name, because a younger dataset of that name may lack its protections.
             names.append((invalid[-1], str(resource.get("spec", {}).get("name"))))
     for resource in _present(found_policies):
         try:
@@ -124,7 +124,7 @@ def dataset_status(
     *,
     connection_error: str | None = None,
 ) -> datasets.EdgeDatasetStatus:
-    """Return the status of a data set.
+    """Return the status of a dataset.
 
     used_by: trainings as NAMESPACE/NAME.
     connection_error: why the agent is not connected to the hub; empty if it is, None if not known yet.
@@ -205,7 +205,7 @@ def invalid_status(
         enforced = conditions.condition(reasons.EdgePolicyCondition.ENFORCED, False, cause, message)
         status = _status(resource, [enforced, *conditions.common(Progress.STALLED, cause, message)], now)
         return policies.EdgePolicyStatus.model_validate(status)
-    reason, message = Reason.INVALID_SPEC, f"{fault}; until then, the data set is not offered"
+    reason, message = Reason.INVALID_SPEC, f"{fault}; until then, the dataset is not offered"
     available = conditions.condition(Condition.AVAILABLE, False, reason, message)
     status = _status(resource, [available, *conditions.common(Progress.STALLED, reason, message)], now)
     status["privacy"] = resource.status.privacy if resource.status else None
@@ -215,7 +215,7 @@ def invalid_status(
 def status_after_leaving(
     resource: Declared, now: dt.datetime
 ) -> datasets.EdgeDatasetStatus | policies.EdgePolicyStatus:
-    """Return the status of a data set or policy after its agent has left the federation."""
+    """Return the status of a dataset or policy after its agent has left the federation."""
     previous = resource.status.conditions if resource.status else ()
     message = "this edge has left the federation and has no agent; `hanse join` installs one"
     is_policy = isinstance(resource, policies.EdgePolicy)
@@ -311,7 +311,7 @@ def _about_results(place: datasets.Results | None) -> list[str]:
 
 
 _NOT_BY_ITSELF = frozenset({Reason.NAME_TAKEN, Reason.VOLUME_NOT_SUPPORTED})
-"""Why a data set is not available until its spec changes. For a missing volume, the agent waits."""
+"""Why a dataset is not available until its spec changes. For a missing volume, the agent waits."""
 
 
 def _present(resources: Iterable[Object]) -> list[Object]:

@@ -1,4 +1,4 @@
-"""Watches the owner's data sets and policies in the agent's namespace, checks the volumes that they name, and
+"""Watches the owner's datasets and policies in the agent's namespace, checks the volumes that they name, and
 writes their statuses.
 
 While the API server is unreachable, the last known resources stay in force.
@@ -29,7 +29,7 @@ from federation.telemetry import logs
 _log = logs.get_logger(__name__)
 
 VOLUMES_SECONDS = 10.0
-"""How often to check that claims and ConfigMaps exist. Each check is a small request per data set."""
+"""How often to check that claims and ConfigMaps exist. Each check is a small request per dataset."""
 
 AUDIT_SECONDS = 10.0
 """How often to read the end of the audit log. Each change is a request per policy."""
@@ -43,7 +43,7 @@ KINDS = (datasets.EdgeDataset.INFO.kind, policies.EdgePolicy.INFO.kind)
 
 
 class Owner:
-    """The owner's data sets and policies in one namespace. `run` keeps them current."""
+    """The owner's datasets and policies in one namespace. `run` keeps them current."""
 
     def __init__(
         self,
@@ -81,7 +81,7 @@ class Owner:
     def use(
         self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
     ) -> None:
-        """Record which trainings use each data set (by spec.name), and which wait for each policy."""
+        """Record which trainings use each dataset (by spec.name), and which wait for each policy."""
         now = (
             {name: tuple(sorted(set(trainings))) for name, trainings in in_use.items()},
             {name: tuple({ask.model_dump_json(): ask for ask in waiting[name]}.values()) for name in waiting},
@@ -91,7 +91,7 @@ class Owner:
             self._statuses_stale.set()
 
     def set_reloaded(self, reloaded: Mapping[str, str]) -> None:
-        """Record, by spec.name, which reload all clients of a data set have followed."""
+        """Record, by spec.name, which reload all clients of a dataset have followed."""
         if reloaded != self._reloaded:
             self._reloaded = reloaded
             self._statuses_stale.set()
@@ -218,7 +218,7 @@ class Owner:
         if source.resource is None:
             return owner_objects.Volume()
         kind, name = source.resource
-        title = f"data set {dataset.spec.name} is stored in {kind} {name}"
+        title = f"dataset {dataset.spec.name} is stored in {kind} {name}"
         try:
             resource = await self._api.get(kind, name, self._namespace)
         except errors.NotFound:
@@ -251,7 +251,7 @@ class Owner:
                 _log.warning("claim cannot be looked at", dataset=dataset.name, error=str(error))
             if dataset.name in self._volume_states:
                 return self._volume_states[dataset.name]
-            # Without an answer the data set's state is unknown. Reporting it as missing would end the clients
+            # Without an answer the dataset's state is unknown. Reporting it as missing would end the clients
             # of an earlier agent.
             await asyncio.sleep(RETRY_SECONDS)
 

@@ -45,7 +45,7 @@ _LONGEST_NAME = 128
 
 @dataclasses.dataclass(frozen=True)
 class Facts:
-    """What the notices follow from. budgets: by the data set's spec.name."""
+    """What the notices follow from. budgets: by the dataset's spec.name."""
 
     waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
     datasets: Iterable[dataset.EdgeDataset]

@@ -115,7 +115,7 @@ class Backend(abc.ABC):
 
     @abc.abstractmethod
     async def declared(self) -> owner_files.Resources:
-        """Return the owner's current data sets and policies. The same object is returned while nothing has
+        """Return the owner's current datasets and policies. The same object is returned while nothing has
         changed.
         """
 
@@ -137,7 +137,7 @@ class Backend(abc.ABC):
         return approvals.Installed(python=".".join(platform.python_version_tuple()[:2]), packages=versions)
 
     def setup_of(self, allowed: decision.Allowed, offer: offers.Offer) -> setups.Setup:
-        """Return what `workload` takes from the data set and from this edge's settings."""
+        """Return what `workload` takes from the dataset and from this edge's settings."""
         return setups.of_offer(offer)
 
     async def existing_clients(self) -> tuple[ExistingClient, ...]:
@@ -184,7 +184,7 @@ class Backend(abc.ABC):
         """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""
 
     def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
-        """Show the owner the budgets of private data sets, by spec.name."""
+        """Show the owner the budgets of private datasets, by spec.name."""
 
     async def show_use(
         self,
@@ -192,10 +192,10 @@ class Backend(abc.ABC):
         waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
         reloaded: Mapping[str, str],
     ) -> None:
-        """Show the owner which trainings (NAMESPACE/NAME) use each data set now.
+        """Show the owner which trainings (NAMESPACE/NAME) use each dataset now.
 
         waiting: trainings that wait for the owner's approval, by EdgePolicy.
-        reloaded: by data set, the owner's reload that all of its clients have followed.
+        reloaded: by dataset, the owner's reload that all of its clients have followed.
         """
 
     def follow_log(self, name: str) -> None:

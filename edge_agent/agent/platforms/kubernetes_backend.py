@@ -1,4 +1,4 @@
-"""An edge in a cluster: clients are Jobs in one namespace, and the owner's data sets and policies are its
+"""An edge in a cluster: clients are Jobs in one namespace, and the owner's datasets and policies are its
 custom resources.
 """
 
@@ -304,7 +304,7 @@ class KubernetesBackend(backends.Backend):
         waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
         reloaded: Mapping[str, str],
     ) -> None:
-        """Write the use into the statuses of data sets and policies, soon."""
+        """Write the use into the statuses of datasets and policies, soon."""
         self._owner.use(in_use, waiting)
         self._owner.set_reloaded(reloaded)
 

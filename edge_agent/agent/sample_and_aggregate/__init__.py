@@ -1,4 +1,4 @@
-"""The agent's side of a private data set, on which one copy of the app runs beside each part.
+"""The agent's side of a private dataset, on which one copy of the app runs beside each part.
 
 - `admission`: lets a training start if the budget suffices, and finds out when the budget file is lost.
 - `copy_workloads`: builds the processes and pods.

@@ -1,4 +1,4 @@
-"""Decides whether the budget of a private data set suffices for a training, before it starts.
+"""Decides whether the budget of a private dataset suffices for a training, before it starts.
 
 The gate enforces the budget for each message. This module reserves it for whole trainings, so that none runs
 out halfway. It also compares the budget file with a second record, which shows a lost or restored volume.
@@ -63,7 +63,7 @@ class Admission:
         protection: budget.Protection | None,
         assigned: Iterable[assignments.Checked],
     ) -> decision.Decision:
-        """Return the policy's decision as the data set's privacy changes it. assigned: all of this edge."""
+        """Return the policy's decision as the dataset's privacy changes it. assigned: all of this edge."""
         key = _key(assignment)
         peers = [peer for peer in assigned if _key(peer) != key]
         peer_keys = set(map(_key, peers))
@@ -106,7 +106,7 @@ class Admission:
         protection: budget.Protection | None,
         peers: Iterable[assignments.Checked],
     ) -> decision.Decision:
-        title = f"data set {request.dataset} of {request.cluster}"
+        title = f"dataset {request.dataset} of {request.cluster}"
         pin = pinning.read(self._locate_state(assignment))
         if protection is not None and decided.trusts_trainer:
             protection = protection.model_copy(update={"trainer_persons": request.declared_examples or 1})

@@ -1,6 +1,6 @@
-"""Keeps what each private data set has spent in a ConfigMap, so that an empty volume is no new budget.
+"""Keeps what each private dataset has spent in a ConfigMap, so that an empty volume is no new budget.
 
-Neither deleting a data set nor leaving the federation removes the ConfigMap.
+Neither deleting a dataset nor leaving the federation removes the ConfigMap.
 """
 
 from __future__ import annotations

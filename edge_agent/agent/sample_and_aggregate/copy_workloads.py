@@ -2,7 +2,7 @@
 
 As processes, one division writes all parts. As pods, that division only checks the data. Each copy's pod
 then writes its own part into its own volume, in an init container with the agent's image. The app's container
-mounts neither the data set nor the secret of the division, and shares no writable volume with another copy.
+mounts neither the dataset nor the secret of the division, and shares no writable volume with another copy.
 """
 
 from __future__ import annotations
@@ -145,7 +145,7 @@ def copy_pod(
     state: Mapping[str, Any] | None,
     state_key: bytes,
 ) -> interface.Workload:
-    """Return the pod of one copy, which sees only its part of the data set.
+    """Return the pod of one copy, which sees only its part of the dataset.
 
     state: a claim of this copy alone; None for a volume of its pod.
     """

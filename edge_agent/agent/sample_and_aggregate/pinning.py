@@ -1,7 +1,7 @@
-"""Keeps the division of a data set the same for a whole training.
+"""Keeps the division of a dataset the same for a whole training.
 
 Copies remember data, and the gate stores their replies. After another division, a person would count in two
-copies. Under another data set's rule, a stored reply could leave without noise. The pin is stored with these
+copies. Under another dataset's rule, a stored reply could leave without noise. The pin is stored with these
 replies, and is removed with them.
 """
 
@@ -20,7 +20,7 @@ _FIELDS = {"unit", "record_key", "header_lines", "person_folders", "shared_files
 
 
 class Pin(pydantic.BaseModel):
-    """Records how a training's data set was first divided.
+    """Records how a training's dataset was first divided.
 
     settings: from `settings_of`. The other fields are those of `division_files.PartitionRequest`.
     """

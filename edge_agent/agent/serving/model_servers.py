@@ -150,9 +150,9 @@ class ModelServers:
                 datasets=tuple(sorted({*server.record.datasets, assignment.dataset})),
             )
             if record.is_filtered and len(record.datasets) > 1:
-                # An app could carry rows on the claim to the data set whose rule releases more.
+                # An app could carry rows on the claim to the dataset whose rule releases more.
                 raise interface.RuntimeFailure(
-                    "under a release, the models of one service stay with one data set; create another "
+                    "under a release, the models of one service stay with one dataset; create another "
                     f"ModelService for {assignment.dataset}"
                 )
             server.record = record

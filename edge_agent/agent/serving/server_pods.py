@@ -1,6 +1,6 @@
 """Describes the pods that answer requests at an edge, and the objects around them. Pure.
 
-They are as restricted as clients, and have no data set. They can connect only to the source of their model,
+They are as restricted as clients, and have no dataset. They can connect only to the source of their model,
 which reaches nothing. The owner's pods in the same namespace can send them requests, and so can those of
 namespaces that the owner has labelled.
 """

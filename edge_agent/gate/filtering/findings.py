@@ -25,7 +25,7 @@ _NUMBERS = ("integer", "large_integer", "real")
 
 
 class Findings(pydantic.BaseModel, frozen=True):
-    """Those of a private data set are about all of its copies together.
+    """Those of a private dataset are about all of its copies together.
 
     cause, sentence: why a reply was stopped; for several copies, why the first one was.
     dropped: how many arrays, metrics and other values (lists, texts, config) did not leave, and their bytes.

@@ -54,7 +54,7 @@ def check_form(
 
 
 def check_private_update(arrays: Sequence[replies.Array]) -> Iterator[api.Notice]:
-    """Yield the notices about a private data set's update. They follow from the hub's message alone."""
+    """Yield the notices about a private dataset's update. They follow from the hub's message alone."""
     if arrays:
         yield api.Notice.NOISE_ADDED
     if len({array.is_counter for array in arrays}) > 1:

@@ -9,7 +9,7 @@ Hub and app may collude. So the hub must see no effect of steps 2 and 3 before t
 A stopped reply is audited at once, because the training may end before the tick. A restarted gate continues
 after the last stored step, and starts the message's clock again.
 
-On a private data set, the hub must not decide how long a copy may work: it would learn whether one person
+On a private dataset, the hub must not decide how long a copy may work: it would learn whether one person
 makes the copy late. So there, the time counts from the start of step 2, no goodbye reaches a copy, and a
 withdrawal takes effect only after step 3. Otherwise the next message would find the copy still busy.
 """
@@ -110,10 +110,10 @@ class Filtering:
         self._answering: dict[str, asyncio.Task[None]] = {}
         self._turn = asyncio.Lock()
         self._in_turn: str | None = None
-        """The message on which the copies of a private data set work."""
+        """The message on which the copies of a private dataset work."""
         self._withdrawn_in_turn: set[str] = set()
         self._unaudited_stops: dict[str, findings.Findings] = {}
-        """By message: the stopped replies of a private data set's copies. They share the line of the sum."""
+        """By message: the stopped replies of a private dataset's copies. They share the line of the sum."""
         self._auditing = threading.Lock()
 
     async def run(self) -> None:
@@ -338,7 +338,7 @@ class Filtering:
             )
         if examples < (release.minimum_examples or 0):
             raise replies.Refused(
-                "the data set has fewer than release.minimumExamples; ask the edge's owner",
+                "the dataset has fewer than release.minimumExamples; ask the edge's owner",
                 replies.Cause.TOO_FEW_EXAMPLES,
             )
         names = tuple(dict.fromkeys(link.name for link in self._filters))
@@ -418,7 +418,7 @@ class Filtering:
             "error sent to the hub", name=self._route.name, message_id=entry.message_id, detail=detail
         )
         of_gate = findings.examine_error(error)
-        # The app's failure is the cause of the gate's. On a private data set, any number of copies may fail.
+        # The app's failure is the cause of the gate's. On a private dataset, any number of copies may fail.
         for_audit = of_gate.merge(of_copies) if self._is_private else of_copies.merge(of_gate)
         self._store(entry, drafts.draft_error(message.header, error), for_audit)
 

@@ -214,7 +214,7 @@ class Masking:
 
 
 def _describe_capability(route: routes.Route) -> messages.Capability:
-    """A `release` names the hub's arrays only. A private data set averages its copies, so it has no sums."""
+    """A `release` names the hub's arrays only. A private dataset averages its copies, so it has no sums."""
     if route.privacy is not None:
         return messages.Capability.AVERAGES
     has_release = route.masks is None or not route.masks.has_all_metrics

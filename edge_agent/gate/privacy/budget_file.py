@@ -20,7 +20,7 @@ class BudgetLost(Exception):
 def describe_loss(epsilon: str = "the epsilon that was spent") -> BudgetLost:
     return BudgetLost(
         "the gate's budget file is lost or lacks earlier charges; the edge's owner restores it, or sets "
-        f"spec.privacy.spentBefore of the data set to {epsilon}"
+        f"spec.privacy.spentBefore of the dataset to {epsilon}"
     )
 
 

@@ -1,4 +1,4 @@
-"""Answers the messages of one training on a private data set.
+"""Answers the messages of one training on a private dataset.
 
     1. The hub's message alone decides what is asked, and what that costs.
     2. The cost is charged. So a hub that withdraws the message has not run the app for free.
@@ -98,11 +98,11 @@ class PrivacyStep:
             )
             if changes.size > MAXIMUM_VALUES:
                 raise replies.Refused(
-                    f"a private data set trains at most {MAXIMUM_VALUES:,} values; use a smaller model"
+                    f"a private dataset trains at most {MAXIMUM_VALUES:,} values; use a smaller model"
                 )
             return changes
         if header.message_type.partition(".")[0] != "evaluate":
-            raise replies.Refused("a private data set answers no queries; send train and evaluate messages")
+            raise replies.Refused("a private dataset answers no queries; send train and evaluate messages")
         ranges = [metric for metric in self._terms.privacy.metrics if metric.name in request.metric_names]
         return (trainer.Metrics if has_trainer else mechanism.Metrics)(request.unchanged, ranges)
 

@@ -1,6 +1,6 @@
 """What the trainings of an edge have spent, and what one training may spend. Pure.
 
-Amounts are costs as in `accountant`. A charge belongs to the marks of its data set: its name and its volume.
+Amounts are costs as in `accountant`. A charge belongs to the marks of its dataset: its name and its volume.
 So neither a new name nor a new volume gives the same persons a new budget.
 """
 
@@ -38,7 +38,7 @@ class _Record(pydantic.BaseModel):
 
 
 class Protection(_Record):
-    """A private data set.
+    """A private dataset.
 
     trainer_persons: set if a reviewed trainer runs in place of copies; the count that the owner declares.
     """
@@ -81,7 +81,7 @@ class Protection(_Record):
 
 
 class PrivateTraining(Protection):
-    """One training on a private data set. `allowance` is the most that it may spend."""
+    """One training on a private dataset. `allowance` is the most that it may spend."""
 
     allowance: Cost
     clip_norm: Annotated[float, pydantic.Field(gt=0, allow_inf_nan=False)]

@@ -21,5 +21,5 @@ The check counts persons, and applies three rules after the hub's settings have 
 
 The check guards against accidents. It does not stop whoever chooses the settings or runs the hub: exact sums
 that each pass can be combined into one person's values. No further rule can end that, so add none for it.
-Only a private data set protects against such a partner, and the owner's review says so.
+Only a private dataset protects against such a partner, and the owner's review says so.
 """

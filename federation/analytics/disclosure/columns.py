@@ -67,7 +67,7 @@ def choose_person(
     """
     if limits.person and limits.person not in originals:
         raise Withheld(
-            f"no table has the column {limits.person}, which spec.columns.person of the data set names; its "
+            f"no table has the column {limits.person}, which spec.columns.person of the dataset names; its "
             "owner must correct one of them"
         )
     if limits.person:

@@ -17,7 +17,7 @@ from federation.analytics.disclosure.limits import Limits, Withheld
 from federation.analytics.reader import cells, dates_and_units, notation, row_reader, table_formats
 
 UNCONFIRMED: Final = "its first row may be a person's, and not the names of its columns"
-UNLISTED: Final = "it has none of the columns that spec.columns of the data set names"
+UNLISTED: Final = "it has none of the columns that spec.columns of the dataset names"
 UNKNOWN_UNIT: Final = "a unit that Hanse does not know"
 
 _SAMPLED_ROWS, _SAMPLED_COLUMNS = 200, 50
@@ -53,8 +53,8 @@ def explain(limits: Limits) -> str:
 
 
 def refuse(layout: table_formats.Layout, limits: Limits) -> Withheld:
-    """Return the error for a data set whose table is not confirmed."""
-    step = "add a row of names, or list the columns in spec.columns.allow of the data set"
+    """Return the error for a dataset whose table is not confirmed."""
+    step = "add a row of names, or list the columns in spec.columns.allow of the dataset"
     if limits.listed_columns:
         step = "its owner must correct the table's first row, or spec.columns"
     return Withheld(f"{layout.title}: {explain(limits)}; {step}")

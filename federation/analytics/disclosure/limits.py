@@ -1,4 +1,4 @@
-"""What the owner of a data set has set for the check. Pure."""
+"""What the owner of a dataset has set for the check. Pure."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class Limits:
         columns = json.loads(str(node_config.get(owner_settings.COLUMNS, "{}")))
         minimum = int(_read_number(node_config, owner_settings.MINIMUM_PERSONS, cls.minimum_persons))
         return cls(
-            # Each copy on a private data set has few persons, and the gate's noise protects them.
+            # Each copy on a private dataset has few persons, and the gate's noise protects them.
             minimum_persons=1 if node_config.get(owner_settings.PRIVATE) is True else max(minimum, 1),
             persons_per_term=_read_number(node_config, owner_settings.PERSONS_PER_TERM, cls.persons_per_term),
             person=notation.key(columns.get("person") or ""),
@@ -95,5 +95,5 @@ def _to_keys(names: Iterable[str]) -> frozenset[str]:
 def _read_number(node_config: Mapping[str, object], key: str, default: float) -> float:
     value = notation.number(str(node_config.get(key, default)))
     if value is None:
-        raise Withheld(f"{key} in the data set's nodeConfig is no number; its owner must correct it")
+        raise Withheld(f"{key} in the dataset's nodeConfig is no number; its owner must correct it")
     return value

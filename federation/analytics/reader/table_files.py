@@ -1,4 +1,4 @@
-"""Finds the tables of a data set, and says why its other files are not read."""
+"""Finds the tables of a dataset, and says why its other files are not read."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ _KNOWN_SUFFIXES: Final = frozenset(mimetypes.MimeTypes().types_map[True]).union(
 
 @dataclasses.dataclass(frozen=True)
 class FileList:
-    """Lists the files of a data set.
+    """Lists the files of a dataset.
 
     tables: the files to read, workbooks and JSON Lines last. unused: each other file, with the reason.
     copies: the unused files that are taken for copies of others.
@@ -47,7 +47,7 @@ class FileList:
 
 
 def list_files(node_config: Mapping[str, object], pattern: str = "") -> FileList:
-    """Sort the files that the owner of a data set names in its nodeConfig. Raises: Unreadable."""
+    """Sort the files that the owner of a dataset names in its nodeConfig. Raises: Unreadable."""
     reasons = {file: reason for value in node_config.values() for file, reason in _files_at(Path(str(value)))}
     files = {file for file, reason in reasons.items() if not reason}
     catalogs = {*map(statistics_files.find_catalog, files), *map(codebooks.locate, files)}
@@ -56,13 +56,13 @@ def list_files(node_config: Mapping[str, object], pattern: str = "") -> FileList
         Path(str(value)).is_absolute() and Path(str(value)).is_dir() for value in node_config.values()
     ):
         raise table_formats.Unreadable(
-            "the data set's directory has no file; add a table, or on a private data set lower "
+            "the dataset's directory has no file; add a table, or on a private dataset lower "
             "spec.privacy.parts so that each part gets rows"
         )
     if not files:
         others = f" in CSV, Parquet or Excel, only {', '.join(_names(list(unused), set()))}" if unused else ""
         raise table_formats.Unreadable(
-            f"spec.nodeConfig of the data set names no table{others}; its owner can add "
+            f"spec.nodeConfig of the dataset names no table{others}; its owner can add "
             "`data: $(MOUNT_PATH)/FILE.csv`"
         )
     chosen = {file for file in files if fnmatch.fnmatch(file.name, pattern or "*")}
@@ -89,7 +89,7 @@ def read_layouts(paths: Sequence[Path], *, hides_names: bool) -> dict[Path, tabl
     hides_names: errors call a file by its number. Before it is read, nobody knows whether it is one person's.
     """
     titles = [f"table {number} of {len(paths)} (sorted by name)" for number in range(1, len(paths) + 1)]
-    titles = ["the data set's table"] if len(paths) == 1 else titles
+    titles = ["the dataset's table"] if len(paths) == 1 else titles
     return {
         path: table_formats.layout(path, title if hides_names else path.name, ())
         for path, title in zip(paths, titles, strict=True)

@@ -75,8 +75,8 @@ class Sites:
         total = profiling.total(replies)
         if total[_CHECK][0] != _MARK * len(self.names):
             raise NoResult(
-                "a gate has changed the sums, and a study needs exact ones; it cannot use a private data "
-                "set, nor a release that clips, rounds or withholds arrays"
+                "a gate has changed the sums, and a study needs exact ones; it cannot use a private "
+                "dataset, nor a release that clips, rounds or withholds arrays"
             )
         by_site = {site: profiling.total([reply]) for site, reply in sorted(answered.items())}
         self.reals_by_site = {

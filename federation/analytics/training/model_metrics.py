@@ -231,7 +231,7 @@ def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, per
 
 
 def _rows(record: Mapping[str, Any], cell_names: Sequence[str], fraction: float) -> float:
-    """A gate that withholds all counts reports the size of the whole data set as num-examples."""
+    """A gate that withholds all counts reports the size of the whole dataset as num-examples."""
     if app_metrics.ROWS in record:
         return float(record[app_metrics.ROWS])
     if cell_names and record.keys() >= set(cell_names):

@@ -121,7 +121,7 @@ def explain_absence(causes: Iterable[training.Cause], edge_count: int) -> str:
     elif different == [training.Cause.UNNAMED_CLASS]:
         step = "merge that class into another with `values` in training.yaml"
     else:
-        step = "have the owner set `disclosure: {minimumPersons: 1}` in the data set"
+        step = "have the owner set `disclosure: {minimumPersons: 1}` in the dataset"
     return f"{', or '.join(training.EXPLANATIONS[cause] for cause in different)}; to include all rows, {step}"
 
 

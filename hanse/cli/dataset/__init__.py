@@ -1,1 +1,1 @@
-"""`hanse datasets`: lists, finds, compares and uploads data sets. Start reading in `datasets`."""
+"""`hanse datasets`: lists, finds, compares and uploads datasets. Start reading in `datasets`."""

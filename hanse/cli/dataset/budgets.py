@@ -1,4 +1,4 @@
-"""`hanse datasets budget`: what an edge's private data sets have spent, and what an epsilon would cost."""
+"""`hanse datasets budget`: what an edge's private datasets have spent, and what an epsilon would cost."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def budget(
         str,
         typer.Argument(
             metavar="[NAME|DIR]",
-            help="The data set (default: all). With --plan: a simulation's directory (default: this one).",
+            help="The dataset (default: all). With --plan: a simulation's directory (default: this one).",
         ),
     ] = "",
     plan: Annotated[
@@ -50,7 +50,7 @@ def budget(
     namespace: options.EdgeNamespace = "hanse",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show the privacy budgets of an edge's data sets, or plan one.
+    """Show the privacy budgets of an edge's datasets, or plan one.
 
     Examples: `hanse datasets budget`, `hanse datasets budget --plan simulations/hospitals`
     """
@@ -66,7 +66,7 @@ def budget(
 def _show(session: Session, name: str, namespace: str, form: output.Output) -> None:
     budgets = access.run(session, namespace, edge_budgets.listed, name)
     nothing = (
-        f"namespace {namespace} has no private data set {name}".rstrip() + "; see spec.privacy of EdgeDataset"
+        f"namespace {namespace} has no private dataset {name}".rstrip() + "; see spec.privacy of EdgeDataset"
     )
     if name and not budgets:
         raise Refused(nothing)

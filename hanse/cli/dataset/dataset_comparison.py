@@ -22,7 +22,7 @@ _HIDDEN: Final = "hidden"
 
 
 def compare(
-    dataset: Annotated[str, typer.Argument(metavar="NAME", help="The data set's name.")],
+    dataset: Annotated[str, typer.Argument(metavar="NAME", help="The dataset's name.")],
     scenario: Annotated[
         Path | None,
         typer.Argument(
@@ -49,7 +49,7 @@ def compare(
     ] = 600.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Compare a data set between clusters: rows, missing values and histograms of its tables.
+    """Compare a dataset between clusters: rows, missing values and histograms of its tables.
 
     It reads CSV, Parquet and Excel files, and lists the files and columns that it has not compared.
 

@@ -17,7 +17,7 @@ from hanse.session.errors import Refused
 
 def find(
     dataset: Annotated[
-        str, typer.Argument(metavar="[NAME]", help="The data set's name (default: all, or that of FILE).")
+        str, typer.Argument(metavar="[NAME]", help="The dataset's name (default: all, or that of FILE).")
     ] = "",
     filename: Annotated[
         Path | None, typer.Option("-f", "--filename", metavar="FILE", help="A training's manifest.")
@@ -27,7 +27,7 @@ def find(
     namespace: options.Namespace = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show which clusters offer a data set, and which of them would join a training. Nothing is started.
+    """Show which clusters offer a dataset, and which of them would join a training. Nothing is started.
 
     The message has the rules that the owner publishes: what a training may send.
 
@@ -55,7 +55,7 @@ def find(
         return
     if answers:
         typer.echo(tables.of_rows(list(map(_row, answers)), [] if form is output.Output.WIDE else ["LABELS"]))
-    subject = f"the data set {dataset}" if dataset else "a data set"
+    subject = f"the dataset {dataset}" if dataset else "a dataset"
     if training is not None:
         output.note(f"{asked_count} clusters would be asked, and {needed} are needed (spec.clusters.minimum)")
     elif not answers:

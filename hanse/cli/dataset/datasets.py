@@ -1,6 +1,6 @@
-"""`hanse datasets`: the data sets of the federation, and files for those of an edge.
+"""`hanse datasets`: the datasets of the federation, and files for those of an edge.
 
-The hub knows of a data set what its owner declares: a name, labels, the number of examples, and a digest of
+The hub knows of a dataset what its owner declares: a name, labels, the number of examples, and a digest of
 the schema.
 """
 
@@ -16,14 +16,14 @@ from hanse.hub import offers, selectors
 
 app = groups.group(
     "datasets",
-    "List, find and compare the data sets of the federation; copy data to an edge.",
+    "List, find and compare the datasets of the federation; copy data to an edge.",
     "hanse datasets list",
 )
 
 
 @app.command("list", connects=True)
 def show(labels: options.Labels = "", form: output.Form = output.Output.TEXT) -> None:
-    """List the data sets that clusters offer.
+    """List the datasets that clusters offer.
 
     Example: `hanse datasets list -l modality=ct`
     """
@@ -31,7 +31,7 @@ def show(labels: options.Labels = "", form: output.Form = output.Output.TEXT) ->
     datasets = session.run(offers.datasets, selectors.read(labels))
     detail = f" with the labels {labels}" if labels else "; its owner declares one as an EdgeDataset"
     rows = [_row(dataset["name"], dataset["clusters"]) for dataset in datasets]
-    output.listing(form, datasets, rows, f"no cluster offers a data set{detail}", wide=["OFFERED-BY"])
+    output.listing(form, datasets, rows, f"no cluster offers a dataset{detail}", wide=["OFFERED-BY"])
 
 
 def _row(name: str, clusters: Sequence[dict[str, Any]]) -> tables.Row:

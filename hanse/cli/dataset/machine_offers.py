@@ -60,7 +60,7 @@ def offer(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Offer a directory as a data set. Each training on it waits for `hanse approve`.
+    """Offer a directory as a dataset. Each training on it waits for `hanse approve`.
 
     On a machine, it writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. On a
     cluster, it needs --from: it copies the files into the new claim NAME-data, and applies both objects. The
@@ -84,7 +84,7 @@ def offer(
             "EdgeDataset, or add --from FILE"
         )
     if not meta.is_dns_label(name):
-        raise Refused(f"{name[:80]!r} is no name of a data set; want 1 to 63 of a-z, 0-9 and -")
+        raise Refused(f"{name[:80]!r} is no name of a dataset; want 1 to 63 of a-z, 0-9 and -")
     if not directory.is_dir():
         problem = "is a file; put it into a directory of its own" if directory.exists() else "does not exist"
         raise Refused(f"{directory} {problem}")

@@ -1,4 +1,4 @@
-"""`hanse datasets reload`: all clients of an edge read a data set again."""
+"""`hanse datasets reload`: all clients of an edge read a dataset again."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from hanse.edge.membership import edge_manifests
 
 
 def reload(
-    dataset: Annotated[str, typer.Argument(metavar="DATASET", help="The data set, by its spec.name.")],
+    dataset: Annotated[str, typer.Argument(metavar="DATASET", help="The dataset, by its spec.name.")],
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Make all clients at your edge read a data set again, after you have changed its files.
+    """Make all clients at your edge read a dataset again, after you have changed its files.
 
     The trainings continue in their rounds. A bucket is fetched again. The command returns when no client has
     the earlier data open.

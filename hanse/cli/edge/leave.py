@@ -18,7 +18,7 @@ def leave(
         bool,
         typer.Option(
             "--purge",
-            help="Also delete the EdgeDatasets and EdgePolicies, the copies of data sets from buckets, and "
+            help="Also delete the EdgeDatasets and EdgePolicies, the copies of datasets from buckets, and "
             "the CRDs and ClusterRoles if no other namespace uses them. The namespace stays.",
         ),
     ] = False,
@@ -30,7 +30,7 @@ def leave(
 ) -> None:
     """Leave the federation: tell the hub, end the agent and its clients, and delete their credentials.
 
-    Data sets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
+    Datasets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
     your own claims and the claim with the audit log always stay. On a machine, it removes the service;
     the audit log, the budgets and your data always stay.
 
@@ -108,7 +108,7 @@ def _lines(
         yield notice.sentence()
     if deleted and not purged:
         yield (
-            "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with data sets that were "
+            "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with datasets that were "
             "fetched, and the default-deny NetworkPolicy stay; `hanse leave --purge` deletes them, too"
         )
     if leaving.named(leaving.GATE_CLAIM) in remaining:

@@ -38,13 +38,13 @@ def try_training(
         typer.Option(
             "--policy",
             metavar="FILE|DIR",
-            help="Manifests of policies, data sets and keys; can be repeated (default: those on the edge).",
+            help="Manifests of policies, datasets and keys; can be repeated (default: those on the edge).",
         ),
     ] = None,
     hub: Annotated[str, typer.Option(metavar="NAME", help="The hub's name, if a rule names hubs.")] = "",
     examples: Annotated[
         int | None,
-        typer.Option(min=0, metavar="N", help="The data set's examples (default: as it declares)."),
+        typer.Option(min=0, metavar="N", help="The dataset's examples (default: as it declares)."),
     ] = None,
     licences: Annotated[
         bool,

@@ -23,7 +23,7 @@ app = groups.group(
 
 @app.command("list", connects=True)
 def show(form: output.Form = output.Output.TEXT) -> None:
-    """List the clusters, their state and their data sets.
+    """List the clusters, their state and their datasets.
 
     Example: `hanse clusters list`
     """

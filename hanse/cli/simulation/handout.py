@@ -26,7 +26,7 @@ def handout(
 ) -> None:
     """Write the files for the owners of real edges, and the hub's training.
 
-    An owner's file has the steps, the data set with the columns that the project uses, and a rule. The rule
+    An owner's file has the steps, the dataset with the columns that the project uses, and a rule. The rule
     waits for an approval, and lets little more leave than the simulation has sent. The file fits a cluster
     and a machine.
 

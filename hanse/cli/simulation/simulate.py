@@ -138,7 +138,7 @@ def simulate(
         bool,
         typer.Option(
             "--private",
-            help="Protect each person: data sets without spec.privacy get that of DIR/edges/privacy.yaml, or "
+            help="Protect each person: datasets without spec.privacy get that of DIR/edges/privacy.yaml, or "
             "else epsilon 3 for each row. The model is then compared with that of a run without privacy.",
         ),
     ] = False,

@@ -41,7 +41,7 @@ def lock(
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Write an app's pylock.toml: its packages, declared files, models and data sets, each by hash.
+    """Write an app's pylock.toml: its packages, declared files, models and datasets, each by hash.
 
     The app then runs with the same packages in a simulation and on every cluster, and its digest covers them.
 

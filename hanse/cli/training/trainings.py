@@ -174,7 +174,7 @@ def _description(session: Session, training: Training) -> Iterator[str]:
     yield tables.plain(f"{name}: {training.phase}" + (f": {message}" if message else ""))
     yield ""
     facts = {
-        "data set": training.dataset,
+        "dataset": training.dataset,
         "round": training.columns.round,
         "clusters": training.columns.clusters,
     }

@@ -66,7 +66,7 @@ class Sent:
 
 @dataclasses.dataclass
 class Use:
-    """A training on one data set, under one decision. allowance: None if the log no longer has that line."""
+    """A training on one dataset, under one decision. allowance: None if the log no longer has that line."""
 
     first: events.Entry
     last: events.Entry
@@ -81,8 +81,8 @@ class Summary:
 
     oldest: the first line of each edge's log, also if it is before the period.
     refusals: the last line of each different refusal or wait.
-    days: what left, by day (UTC), edge, training and data set.
-    stops: how many replies were stopped and the last line, by edge, training, data set and cause.
+    days: what left, by day (UTC), edge, training and dataset.
+    stops: how many replies were stopped and the last line, by edge, training, dataset and cause.
     """
 
     oldest: dict[str, events.Entry] = dataclasses.field(default_factory=dict)
@@ -308,7 +308,7 @@ def _days(summary: Summary) -> _Section:
     ]
     if rows:
         yield table_of(
-            ["day", "edge", "training", "data set", "messages", "bytes", "of them from the app"], rows
+            ["day", "edge", "training", "dataset", "messages", "bytes", "of them from the app"], rows
         )
 
 
@@ -322,7 +322,7 @@ def _refusals(summary: Summary) -> _Section:
         rows.append([_time(entry.time_milliseconds), event.training, event.dataset, creator, cause])
     if rows:
         yield element(
-            "div", table_of(["last time", "training", "data set", "creator", "why"], rows), look="texts"
+            "div", table_of(["last time", "training", "dataset", "creator", "why"], rows), look="texts"
         )
 
 

@@ -1,4 +1,4 @@
-"""Reads what the private data sets of an edge have spent, and may still spend."""
+"""Reads what the private datasets of an edge have spent, and may still spend."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def budget_of(resource: Mapping[str, Any]) -> dict[str, Any]:
 
 
 async def listed(edge: access.Edge, name: str = "") -> list[dict[str, Any]]:
-    """Return the budget of each private data set, or of the one with this name."""
+    """Return the budget of each private dataset, or of the one with this name."""
     return [
         budget_of(resource)
         for resource in await edge.objects(access.DATASET)

@@ -1,1 +1,1 @@
-"""Offers an owner's data: uploads files, and proposes a data set with its rule."""
+"""Offers an owner's data: uploads files, and proposes a dataset with its rule."""

@@ -1,4 +1,4 @@
-"""Chooses the zone for a new claim of a data set. A disk stays in the zone of the first pod that uses it."""
+"""Chooses the zone for a new claim of a dataset. A disk stays in the zone of the first pod that uses it."""
 
 from __future__ import annotations
 

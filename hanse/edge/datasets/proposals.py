@@ -1,10 +1,10 @@
-"""Holds the data set and the rule that an owner is about to offer, and offers them on a cluster.
+"""Holds the dataset and the rule that an owner is about to offer, and offers them on a cluster.
 
 `hanse handout` writes them into a file. Its author is not the owner, so `read` trusts nothing in it:
 
     it refuses      a field that is not listed here, and a rule that does not wait for an approval
     it leaves out   whatever would protect less than no file, and says so
-    it shows        the choices of a private data set that are weaker than their defaults
+    it shows        the choices of a private dataset that are weaker than their defaults
 """
 
 from __future__ import annotations
@@ -71,7 +71,7 @@ class Proposal:
         return "secureAggregation" in self.rule.get("privacy", {})
 
     def extend(self, **fields: Mapping[str, Any]) -> Proposal:
-        """Return it with further entries in these fields of the data set."""
+        """Return it with further entries in these fields of the dataset."""
         merged = {key: {**self.data.get(key, {}), **entries} for key, entries in fields.items() if entries}
         return dataclasses.replace(self, data={**self.data, **merged})
 
@@ -122,9 +122,9 @@ def read(file: Path, name: str) -> Proposal:
 
 def _find_fault(name: str, data: dataset.EdgeDatasetSpec, rule: policy.PolicyRule) -> str:
     if data.name != name:
-        return f"is about the data set {data.name}, not {name}"
+        return f"is about the dataset {data.name}, not {name}"
     if rule.datasets != (name,):
-        return "concerns other data sets"
+        return "concerns other datasets"
     if rule.approval is not policy.Approval.MANUAL:
         return "does not wait for your approval"
     if rule.serve is not None:
@@ -157,7 +157,7 @@ def _remove_lowered_limits(data: dict[str, Any]) -> list[str]:
                 proposed = str(entries.pop(name))[:20]
                 warnings.append(
                     f"{name}: {proposed} would lower the default of {default}, so it is left "
-                    f"out; only the owner can lower spec.disclosure.{field}, in the offered data set"
+                    f"out; only the owner can lower spec.disclosure.{field}, in the offered dataset"
                 )
     return warnings
 
@@ -172,7 +172,7 @@ def _describe_weak_choices(
         yield "the rule trusts the app as a reviewed trainer; the noise protects only if its code is right"
     if privacy is None:
         return
-    yield f"the data set is private, so noise with epsilon {privacy.epsilon} replaces the limit of persons"
+    yield f"the dataset is private, so noise with epsilon {privacy.epsilon} replaces the limit of persons"
     default = dataset_privacy.DatasetPrivacy.model_construct()
     for field in ("epsilon", "delta"):
         chosen, usual = getattr(privacy, field), getattr(default, field)
@@ -224,7 +224,7 @@ async def _create_claim(api: client.Client, namespace: str, proposal: Proposal, 
 
 
 def note_automatic_rules(session: Session, policies: Iterable[client.Object], name: str) -> None:
-    """Name each rule that allows trainings on a data set without a question."""
+    """Name each rule that allows trainings on a dataset without a question."""
     for item in policies:
         for rule in item["spec"].get("rules", ()):
             is_automatic = rule.get("effect") != "Deny" and rule.get("approval") != "Manual"

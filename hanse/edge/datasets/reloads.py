@@ -1,4 +1,4 @@
-"""Makes all clients of an edge read a data set again, as after a patient has withdrawn consent."""
+"""Makes all clients of an edge read a dataset again, as after a patient has withdrawn consent."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Reload:
 
 
 async def reload(edge: access.Edge, name: str) -> Reload:
-    """Replace the clients of a data set, and wait until the earlier ones have ended.
+    """Replace the clients of a dataset, and wait until the earlier ones have ended.
 
     name: its spec.name, or the name of its EdgeDataset. Raises: Refused, Failed.
     """
@@ -37,7 +37,7 @@ async def reload(edge: access.Edge, name: str) -> Reload:
     chosen = chosen or [entry for entry in datasets if entry["metadata"]["name"] == name]
     if not chosen:
         choices = sorted({entry["spec"]["name"] for entry in datasets})
-        raise Refused(f"this edge has no data set {name}; it has {sentences.listed(choices) or 'none'}")
+        raise Refused(f"this edge has no dataset {name}; it has {sentences.listed(choices) or 'none'}")
     mark = dt.datetime.now(dt.UTC).isoformat(timespec="microseconds")
     for entry in chosen:
         await edge.mark_reload(entry["metadata"]["name"], mark)
@@ -53,7 +53,7 @@ async def reload(edge: access.Edge, name: str) -> Reload:
 def _list_cautions(spec: client.Object) -> list[str]:
     cautions = [NOT_UNDONE]
     if (examples := (spec.get("declare") or {}).get("examples")) is not None:
-        cautions.append(f"The data set still declares {examples:,} examples; correct spec.declare.examples.")
+        cautions.append(f"The dataset still declares {examples:,} examples; correct spec.declare.examples.")
     if spec.get("privacy"):
         cautions.append(
             "The spent budget stays spent. If a table without spec.privacy.recordKey has changed, this edge "

@@ -1,4 +1,4 @@
-"""Waits until an edge's agent confirms an owner's step in the statuses of the data sets."""
+"""Waits until an edge's agent confirms an owner's step in the statuses of the datasets."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ POLL_SECONDS = 0.25
 async def wait(
     edge: access.Edge, is_confirmed: Callable[[Sequence[client.Object]], bool], fault: str
 ) -> None:
-    """Return once `is_confirmed` holds for the data sets. Otherwise raise Failed, which says `fault`."""
+    """Return once `is_confirmed` holds for the datasets. Otherwise raise Failed, which says `fault`."""
     deadline = asyncio.get_running_loop().time() + PATIENCE_SECONDS
     while not is_confirmed(await edge.objects(access.DATASET)):
         if asyncio.get_running_loop().time() >= deadline:

@@ -169,7 +169,7 @@ def address(hub: str) -> tuple[str, int]:
 def setup(*, namespace: str = NAMESPACE) -> list[Manifest]:
     """Return what must exist before the agent, in order: the namespace, the CRDs, and the roles for users.
 
-    It stays when the agent is deleted, because the owner's claims, data sets and policies depend on it.
+    It stays when the agent is deleted, because the owner's claims, datasets and policies depend on it.
     """
     objects = [*_manifests("setup", namespace), *(crds.definition(kind) for kind in _KINDS)]
     for manifest in objects:

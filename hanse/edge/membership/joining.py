@@ -85,7 +85,7 @@ class JoinPlan:
         if not self.invitation.is_member:
             return (
                 f"{name} is connected. If its token did not approve it, the hub's operator does that with "
-                f"`hanse clusters approve {name}`. Next: declare a data set and who may use it (EdgeDataset, "
+                f"`hanse clusters approve {name}`. Next: declare a dataset and who may use it (EdgeDataset, "
                 "EdgePolicy)."
             )
         if self.request.only_invitation:

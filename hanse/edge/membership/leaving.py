@@ -23,7 +23,7 @@ from hanse.session.errors import Failed
 from hanse.session.session import Session
 
 _DECLARED = ("EdgeDataset", "EdgePolicy")
-"""The kinds with which the owner declares data sets and policies."""
+"""The kinds with which the owner declares datasets and policies."""
 
 _USER_ROLES = ("hanse-datasets-view", "hanse-datasets-edit")
 """ClusterRoles for these resources in all namespaces."""
@@ -126,7 +126,7 @@ def about_trainings(trainings: Sequence[str]) -> Iterator[str]:
 
 
 async def plan(session: Session, namespace: str, *, purge: bool = False) -> LeavePlan:
-    """Return what `leave` would delete. purge: also data sets, policies, and CRDs that nobody else uses."""
+    """Return what `leave` would delete. purge: also datasets, policies, and CRDs that nobody else uses."""
     api, notice = session.api, leave_notice.Notice()
     if await kube_api.absent_is_none(api.get("Namespace", namespace)) is None:
         return LeavePlan()

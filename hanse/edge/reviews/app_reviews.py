@@ -48,7 +48,7 @@ class App:
             lines.insert(
                 0,
                 f"Your edge runs the command line {commands} with Python.{choice} Values in braces "
-                "come from your data set's nodeConfig, or else from the run config."
+                "come from your dataset's nodeConfig, or else from the run config."
                 + (f" The hub runs `{scripts.server.text}`." if scripts.server else ""),
             )
         return lines

@@ -61,7 +61,7 @@ class _Trial:
 
 
 def _available(edge: _Edge, name: str, protection: budget.Protection | None) -> float:
-    """Return what is left of a data set's budget; all of it if no status says."""
+    """Return what is left of a dataset's budget; all of it if no status says."""
     if protection is None:
         return 0.0
     status = next(
@@ -152,7 +152,7 @@ async def _from_edge(api: client.Client, namespace: str) -> _Edge:
     resources: list[meta.Resource | manifests.ConfigMap] = []
     for kind in (policy.EdgePolicy.INFO.kind, EdgeDataset.INFO.kind):
         items = (await api.list(kind, namespace)).items
-        # Of two data sets with one name, the agent offers the older one.
+        # Of two datasets with one name, the agent offers the older one.
         for item in sorted(items, key=lambda item: str(item["metadata"]["creationTimestamp"])):
             if spent := (item.pop("status", None) or {}).get("privacy"):
                 item["status"] = {"privacy": spent}
@@ -257,7 +257,7 @@ def run(
     decided = combining.decide(request, policies, now)
     is_offered = dataset is not None or bool(policy_paths and not datasets)
     if not is_offered:
-        message = f"{edge.cluster} offers no data set {assignment.dataset}; declare it in an EdgeDataset"
+        message = f"{edge.cluster} offers no dataset {assignment.dataset}; declare it in an EdgeDataset"
         decided = decision.Refused(reasons.ClusterReason.DATASET_UNAVAILABLE, "", message)
     elif dataset is None and examples is None:
         session.note("the files have no EdgeDataset; add it with another --policy, or give --examples")

@@ -23,7 +23,7 @@ class Words:
 
 
 def describe(rule: api.PolicyRule) -> Words:
-    scope = tuple(_scope(rule)) or ("Every training, with any app, on every data set.",)
+    scope = tuple(_scope(rule)) or ("Every training, with any app, on every dataset.",)
     if rule.effect is api.Effect.ALLOW:
         return Words(scope, tuple(_conditions(rule)), tuple(_leaves(rule)))
     during = f"during {_one_of(rule.schedule.windows)}" if rule.schedule else "at any time"
@@ -74,7 +74,7 @@ def _scope(rule: api.PolicyRule) -> Iterator[str]:
         text = _one_of([_training(pattern) for pattern in rule.trainings])
         yield f"{text[0].upper()}{text[1:]}."
     if rule.datasets is not None:
-        yield f"The data set is {_one_of(rule.datasets)}."
+        yield f"The dataset is {_one_of(rule.datasets)}."
     if rule.creators is not None:
         yield f"The creator is {_one_of(rule.creators)}, as the hub says{unstated}."
     if rule.purposes is not None:
@@ -105,7 +105,7 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
         if limits.replicas:
             yield f"A model service gets at most {limits.replicas:,} pods."
         if limits.minimum_examples:
-            yield f"The data set must declare at least {limits.minimum_examples:,} examples."
+            yield f"The dataset must declare at least {limits.minimum_examples:,} examples."
     if rule.privacy and (promise := rule.privacy.differential_privacy):
         yield f"A training must promise an epsilon of at most {promise.maximum_epsilon}. Nothing checks that."
     if rule.apps or rule.run_config:
@@ -147,12 +147,12 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
     if has_trainer:
         yield (
             "You trust these apps as reviewed trainers: each sees all persons, and must clip each one's "
-            "change. The data set must be private, and only noisy sums leave."
+            "change. The dataset must be private, and only noisy sums leave."
         )
     if rule.release is not None:
         yield from release_words.describe(rule.release)
         if rule.release.epsilon:
-            yield f"The data set must be private. A training spends at most epsilon {rule.release.epsilon}."
+            yield f"The dataset must be private. A training spends at most epsilon {rule.release.epsilon}."
     elif not masks and not has_trainer:
         yield "This rule filters nothing: arrays, metrics and error texts may leave."
         if rule.app_output is api.Effect.ALLOW:

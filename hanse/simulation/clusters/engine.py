@@ -145,7 +145,7 @@ class Simulation:
         absent = [edge for edge in self._edges if not await lab_federation.has_agent(edge)]
         await lab_federation.renew([edge for edge in self._edges if edge not in absent])
         await lab_federation.join_all(absent)
-        self._view.start("each owner applies data set and policy on the own cluster")
+        self._view.start("each owner applies dataset and policy on the own cluster")
         await asyncio.gather(
             *(lab_federation.apply(edge.name, objects.edge(edge)) for edge in self._plan.edges)
         )

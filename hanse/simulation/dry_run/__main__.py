@@ -37,7 +37,7 @@ from hanse.simulation.local import engine, known_members, private, repartition, 
 
 
 class Federation:
-    """The app of a scenario, with the edges that have its data set."""
+    """The app of a scenario, with the edges that have its dataset."""
 
     def __init__(self, plan: scenario.Scenario, scratch: Path) -> None:
         plan = reviewed_apps.filled_in(plan)

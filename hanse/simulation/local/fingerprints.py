@@ -21,13 +21,13 @@ from hanse.results import earlier_runs, outcomes
 from hanse.simulation.local import scenario
 
 MAXIMUM_FILES = 10_000
-"""How many files of a data set are compared."""
+"""How many files of a dataset are compared."""
 
 READ_BYTES = 64 * 1024 * 1024
-"""How much of a data set is read. Further files are compared by size and time of modification."""
+"""How much of a dataset is read. Further files are compared by size and time of modification."""
 
 DATA_FILE = "data-digests.json"
-"""Among a run's results: for each edge, the digest of its data set's files at the run's end."""
+"""Among a run's results: for each edge, the digest of its dataset's files at the run's end."""
 
 _Contents = list[tuple[str, object]]
 """The name of each file, with its digest or else its size and time."""

@@ -1,4 +1,4 @@
-"""Files that a node config names and the data set's ConfigMap lacks. The manifest is wrong, not the app."""
+"""Files that a node config names and the dataset's ConfigMap lacks. The manifest is wrong, not the app."""
 
 from __future__ import annotations
 

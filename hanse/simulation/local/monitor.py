@@ -22,7 +22,7 @@ from hanse.display import view
 from hanse.results import outcomes
 
 SETTLE_SECONDS = 3.0
-"""An edge that has just connected offers no data sets for a moment. If the quorum is still impossible after
+"""An edge that has just connected offers no datasets for a moment. If the quorum is still impossible after
 this time, it stays so.
 """
 

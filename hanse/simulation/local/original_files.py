@@ -19,7 +19,7 @@ _FILE_IN_VOLUME = re.compile(rf"{re.escape(MOUNT_PATH_TEXT)}/([-.\w]+)")
 
 
 def named_in(dataset: EdgeDataset, generated: Iterable[manifests.Loaded]) -> EdgeDataset:
-    """Return the data set with the paths of the files from which its ConfigMap was generated."""
+    """Return the dataset with the paths of the files from which its ConfigMap was generated."""
     if dataset.spec.privacy is not None:  # each copy must read its own part
         return dataset
     volume = dataset.spec.volume.config_map

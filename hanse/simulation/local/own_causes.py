@@ -76,7 +76,7 @@ def _about_module(app: Path, module: str, *, has_lock: bool) -> str:
 def _about_place(app: Path, errors_text: str, *, has_failed_at_edges: bool) -> str:
     described = config.load(app)
     if described.data_at and described.data_at in errors_text:
-        whose = "each edge's data set" if has_failed_at_edges else "spec.server.data of the training"
+        whose = "each edge's dataset" if has_failed_at_edges else "spec.server.data of the training"
         return f"Hanse shows {whose} at `{described.data_at}` (data-at in [tool.hanse]); put the file there"
     if described.scripts:
         return (

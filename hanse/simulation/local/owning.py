@@ -22,7 +22,7 @@ def with_approvals(session: Session, plan: scenario.Scenario, name: str) -> scen
     ]
     if name not in choices:
         raise SimulationError(
-            f"--as-owner {name}: no edge of this name has the data set {spec.dataset}"
+            f"--as-owner {name}: no edge of this name has the dataset {spec.dataset}"
             + (f"; choose one of {sentences.listed(choices)}" if choices else "")
         )
     minimum = max(spec.clusters.minimum, min(len(choices), spec.clusters.maximum))

@@ -54,7 +54,7 @@ def check(
     imports_app: bool = True,
     fork_server: str = "",
 ) -> None:
-    """Check the app, the data set, the quorum, the port and the disk.
+    """Check the app, the dataset, the quorum, the port and the disk.
 
     on_clusters: whether the app's dependencies are in images, so that this machine need not have them.
     imports_app: False if an earlier check has imported the same app.
@@ -115,7 +115,7 @@ def _about_keep(scenario: Scenario) -> list[str]:
 
 
 def _about_reply_times(scenario: Scenario) -> list[str]:
-    """Return why the rounds of a small training take seconds. A private data set has its own times."""
+    """Return why the rounds of a small training take seconds. A private dataset has its own times."""
     intervals = {
         edge.name: rule.release.reply_interval_seconds
         for edge in scenario.selected_edges
@@ -199,7 +199,7 @@ def check_dataset_and_quorum(scenario: Scenario) -> None:
         offered = sorted({dataset.spec.name for edge in scenario.edges for dataset in edge.datasets})
         raise SimulationError(
             f"{scenario.title}: spec.dataset: no edge offers {spec.dataset}; "
-            + (f"they offer {', '.join(offered)}" if offered else "no edge offers any data set")
+            + (f"they offer {', '.join(offered)}" if offered else "no edge offers any dataset")
         )
     selected = scenario.selected_edges
     if spec.clusters.minimum > len(selected):

@@ -1,4 +1,4 @@
-"""Makes the data sets of a simulation private, and finds out what that has cost."""
+"""Makes the datasets of a simulation private, and finds out what that has cost."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ class Rehearsal(pydantic.BaseModel):
 
 
 def applied(plan: scenario.Scenario) -> scenario.Scenario:
-    """Give FILE or a default to each data set without spec.privacy. Raises: ManifestError."""
+    """Give FILE or a default to each dataset without spec.privacy. Raises: ManifestError."""
     file = plan.directory / FILE
     privacy = _DEFAULT
     if file.exists():
@@ -82,7 +82,7 @@ def assumptions(plan: scenario.Scenario) -> list[str]:
     """Return what `completed` takes as public, for the user."""
     sentences = []
     if not _has_weights(plan):
-        sentences.append("no data set has spec.declare.examples, so all clusters weigh the same")
+        sentences.append("no dataset has spec.declare.examples, so all clusters weigh the same")
     if _lacks_columns(plan):
         sentences.append(
             f"the app has no {COLUMNS}, so this trial takes classes, categories and scales from the rows, "
@@ -114,7 +114,7 @@ def completed(
 
 
 def _with_datasets(plan: scenario.Scenario, change: Callable[[dict[str, Any]], None]) -> scenario.Scenario:
-    """Return a scenario with changed data sets.
+    """Return a scenario with changed datasets.
 
     change: edits the spec of each EdgeDataset. Raises: ManifestError.
     """
@@ -158,7 +158,7 @@ def _measure_error(spec: dict[str, Any]) -> None:
 
 
 def protections(plan: scenario.Scenario) -> Iterator[tuple[str, budget.Protection]]:
-    """Yield each edge whose data set for the training is private."""
+    """Yield each edge whose dataset for the training is private."""
     for edge in plan.edges:
         for dataset in edge.datasets:
             if dataset.spec.name == plan.training.spec.dataset and (
@@ -168,7 +168,7 @@ def protections(plan: scenario.Scenario) -> Iterator[tuple[str, budget.Protectio
 
 
 def _has_weights(plan: scenario.Scenario) -> bool:
-    """Whether a data set of the training declares its examples."""
+    """Whether a dataset of the training declares its examples."""
     return any(
         dataset.spec.name == plan.training.spec.dataset and dataset.spec.declare.examples is not None
         for edge in plan.selected_edges

@@ -91,7 +91,7 @@ class Scenario:
 
     @property
     def selected_edges(self) -> list[Edge]:
-        """The edges that offer the training's data set and match its selector."""
+        """The edges that offer the training's dataset and match its selector."""
         spec, labels = self.training.spec, {cluster.name: cluster.spec.labels for cluster in self.clusters}
         return [
             edge
@@ -282,7 +282,7 @@ def with_edges(scenario: Scenario, number: int) -> Scenario:
     """Return the scenario with `number` edges.
 
     For fewer edges, the first ones by name are used. For more, they are copied in turn as cleveland-2,
-    cleveland-3 and so on. Data sets whose nodeConfig has partition-id and num-partitions are divided again
+    cleveland-3 and so on. Datasets whose nodeConfig has partition-id and num-partitions are divided again
     among all edges.
 
     Raises: SimulationError if number is below 1 or above MAXIMUM_EDGES.

@@ -1,4 +1,4 @@
-// The clusters of a hub or a simulation: connected or when last seen, their data sets, trainings and certificates.
+// The clusters of a hub or a simulation: connected or when last seen, their datasets, trainings and certificates.
 
 import { ask } from "./data.js";
 import { el, list, show } from "./dom.js";
@@ -39,7 +39,7 @@ export class ClustersPage {
       !isLive && el("p", { class: "note" }, "This simulation has ended. The table shows its last state."),
       clusters.length || note ? null : el("p", { class: "note" }, "No cluster has joined yet."),
       clusters.length > 0 &&
-        list(["Cluster", "Connection", "Data sets", "What leaves", "Takes part in", "Certificate"], clusters.map((cluster) => this.row(cluster, isLive))),
+        list(["Cluster", "Connection", "Datasets", "What leaves", "Takes part in", "Certificate"], clusters.map((cluster) => this.row(cluster, isLive))),
     );
   }
 

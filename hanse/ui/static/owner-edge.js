@@ -142,7 +142,7 @@ export class EdgeView {
 
   left(audit) {
     const row = ({ day, training, dataset, messages, bytes, contentBytes }) => [el("td", { class: "figure" }, day), el("th", { scope: "row" }, training), el("td", { class: "name" }, dataset), cell(messages.toLocaleString("en")), el("td", { class: "figure" }, words.bytes(contentBytes)), el("td", { class: "figure" }, words.bytes(bytes - contentBytes))];
-    const table = (rows) => list(["Day (UTC)", "Training", "Data set", "Messages", "From the app", "Overhead"], rows.map(row));
+    const table = (rows) => list(["Day (UTC)", "Training", "Dataset", "Messages", "From the app", "Overhead"], rows.map(row));
     return card("left", "What has left", audit.days?.length ? this.folded("days", audit.days, table) : this.unread(audit, "No message of an app has left."), audit.isCut === true && note("The page shows the latest 500 rows. The report has all."));
   }
 
@@ -189,7 +189,7 @@ export class EdgeView {
     };
     const item = ({ name, examples, problem, budget }) =>
       el("li", {}, el("div", {}, el("h3", {}, name, " ", examples ? faint(words.count(examples, "example")) : null), problem && el("p", { class: "box" }, prose(problem)), budget ? budgetOf(budget) : note("It is not private, so it has no budget, and the gate adds no noise.")));
-    return card("datasets", "Data sets and budgets", datasets.length ? el("ul", { class: "items" }, datasets.map(item)) : note("You offer no data set. Apply an `EdgeDataset` to offer one."));
+    return card("datasets", "Datasets and budgets", datasets.length ? el("ul", { class: "items" }, datasets.map(item)) : note("You offer no dataset. Apply an `EdgeDataset` to offer one."));
   }
 
   rules(policies) {
@@ -207,7 +207,7 @@ export class EdgeView {
     return card(
       "rules",
       "Your rules",
-      note(rules.length ? "A training runs if one rule allows it and none denies it. The filters and limits of every rule that selects it apply, and so does a private data set's noise. In a name, * matches any text." : "You have no rule, so nothing runs. Apply an `EdgePolicy` to allow trainings."),
+      note(rules.length ? "A training runs if one rule allows it and none denies it. The filters and limits of every rule that selects it apply, and so does a private dataset's noise. In a name, * matches any text." : "You have no rule, so nothing runs. Apply an `EdgePolicy` to allow trainings."),
       rules.length > 0 && el("ul", { class: "items" }, rules),
     );
   }

@@ -224,7 +224,7 @@ export class TrainingPage {
     const ended = training.endedAt ? new Date(training.endedAt) : training.isOver ? null : new Date();
     const facts = [
       training.round ? rounds : "",
-      training.dataset && `data set ${training.dataset}`,
+      training.dataset && `dataset ${training.dataset}`,
       began && `started ${words.ago(began)}`,
       began && ended && `${training.endedAt ? "took" : "running for"} ${words.duration(Math.max((ended - began) / 1000, 1))}`,
       moved && `${words.bytes(moved)} moved`,

@@ -57,7 +57,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # Fetches data sets out of buckets, in pods of its own.
+            # Fetches datasets out of buckets, in pods of its own.
             - name: HANSE_AGENT_IMAGE
               value: hanse/edge-agent
             - name: HANSE_CLIENT_IMAGE

@@ -29,11 +29,11 @@ metadata:
     app.kubernetes.io/component: agent
     app.kubernetes.io/part-of: hanse
 rules:
-  # Reads the owner's data sets and policies.
+  # Reads the owner's datasets and policies.
   - apiGroups: [hanse.dev]
     resources: [edgedatasets, edgepolicies]
     verbs: [list, watch]
-  # Reports whether a data set is available, and what is wrong with a policy.
+  # Reports whether a dataset is available, and what is wrong with a policy.
   - apiGroups: [hanse.dev]
     resources: [edgedatasets/status, edgepolicies/status]
     verbs: [patch]
@@ -68,7 +68,7 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, create, patch, delete]
-  # Passes apps to clients, checks whether a data set's ConfigMap exists, and confirms `hanse leave`. Keeps the
+  # Passes apps to clients, checks whether a dataset's ConfigMap exists, and confirms `hanse leave`. Keeps the
   # last lines of clients that ended, and deletes them after a week. Watches the keys that policies name.
   # Stores the apps that the owner is to review.
   - apiGroups: [""]
@@ -78,7 +78,7 @@ rules:
   - apiGroups: [""]
     resources: [limitranges]
     verbs: [list]
-  # Records what private data sets have spent.
+  # Records what private datasets have spent.
   - apiGroups: [""]
     resources: [configmaps]
     resourceNames: [hanse-privacy-budgets]
@@ -93,7 +93,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, delete]
-  # Marks the pods that hold the quota of a private data set as ready, so that Kueue does not evict them.
+  # Marks the pods that hold the quota of a private dataset as ready, so that Kueue does not evict them.
   - apiGroups: [""]
     resources: [pods/status]
     verbs: [patch]
@@ -105,7 +105,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list, watch, create]
-  # Checks whether a data set's claim exists; creates claims for data sets from buckets, for clients' state, for
+  # Checks whether a dataset's claim exists; creates claims for datasets from buckets, for clients' state, for
   # the gate and for the models of model servers.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

@@ -36,7 +36,7 @@ spec:
   validations:
     - expression: request.resource.resource == "persistentvolumeclaims"
       message: >-
-        this would delete the volumes, data sets and policies of the edge; first remove the agent with hanse leave,
+        this would delete the volumes, datasets and policies of the edge; first remove the agent with hanse leave,
         helm uninstall or kubectl delete -k OVERLAY
       reason: Forbidden
     # A claim that never had a volume holds nothing.

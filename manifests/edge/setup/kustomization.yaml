@@ -1,5 +1,5 @@
 # What an edge needs first, and what stays when the agent is deleted: the namespace with the owner's claims, and the resource
-# definitions with the owner's data sets and policies. `kubectl delete -k` of this directory deletes all of that.
+# definitions with the owner's datasets and policies. `kubectl delete -k` of this directory deletes all of that.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,4 +1,4 @@
-# Everything of an edge is in this one namespace: the agent, its clients, and the owner's data sets and policies.
+# Everything of an edge is in this one namespace: the agent, its clients, and the owner's datasets and policies.
 apiVersion: v1
 kind: Namespace
 metadata:

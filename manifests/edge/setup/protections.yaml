@@ -1,5 +1,5 @@
 # Kubernetes silently drops the fields that a resource definition lacks. After a rollback, a rule with `release` or a private
-# data set would let everything leave. These policies refuse such a definition; an older agent then refuses what it cannot read.
+# dataset would let everything leave. These policies refuse such a definition; an older agent then refuses what it cannot read.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -67,12 +67,12 @@ spec:
     - expression: "!has(params.spec.privacy) || 'privacy' in variables.fields"
       messageExpression: >-
         'this version of Hanse would ignore spec.privacy of EdgeDataset ' + params.metadata.name +
-        '; keep the newer version, or first delete this data set'
+        '; keep the newer version, or first delete this dataset'
       reason: Forbidden
     - expression: "!has(dyn(params).spec.columns) || 'columns' in variables.fields"
       messageExpression: >-
         'this version of Hanse would ignore spec.columns of EdgeDataset ' + params.metadata.name +
-        '; keep the newer version, or first delete this data set'
+        '; keep the newer version, or first delete this dataset'
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

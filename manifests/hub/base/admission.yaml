@@ -275,7 +275,7 @@ spec:
         object.spec.?purpose.orValue("") == oldObject.spec.?purpose.orValue("")) ||
         variables.hub
       message: >-
-        only its creator changes the app, images, data set or purpose of a training; also set the annotation
+        only its creator changes the app, images, dataset or purpose of a training; also set the annotation
         hanse.dev/creator to your own name, as hanse apply does
       reason: Forbidden
 ---

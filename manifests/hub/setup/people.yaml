@@ -31,7 +31,7 @@ rules:
     resources: [federatedtrainings, modelservices]
     verbs: [create, update, patch, delete, deletecollection]
 ---
-# For data scientists, who may look for clusters with a data set: kubectl create clusterrolebinding hanse-clusters-view
+# For data scientists, who may look for clusters with a dataset: kubectl create clusterrolebinding hanse-clusters-view
 # --clusterrole hanse-clusters-view --group GROUP
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -41,7 +41,7 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/part-of: hanse
 rules:
-  # Users with the ClusterRole `hanse-clusters-view` can list the federation's clusters and their data sets.
+  # Users with the ClusterRole `hanse-clusters-view` can list the federation's clusters and their datasets.
   - apiGroups: [hanse.dev]
     resources: [edgeclusters]
     verbs: [get, list, watch]

@@ -36,7 +36,7 @@ def client_app(edit: str) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Project:
-    """A training with the name of its data set."""
+    """A training with the name of its dataset."""
 
     directory: Path
     kubeconfig: Path

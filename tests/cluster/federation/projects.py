@@ -29,7 +29,7 @@ NODE_CONFIG = {"data": "$(MOUNT_PATH)"}
 
 @dataclasses.dataclass(frozen=True)
 class Project:
-    """directory: it has the app in `app`, and its name is that of the training and of the data set.
+    """directory: it has the app in `app`, and its name is that of the training and of the dataset.
     tables: the text of `data.csv`, by edge. spec: further fields of the training.
     """
 

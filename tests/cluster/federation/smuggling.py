@@ -1,6 +1,6 @@
 """An app whose ClientApp tries to send rows in every way, and whose ServerApp prints all that arrives.
 
-The data set has one row of six numbers for each way, so a row at the hub shows which way is open.
+The dataset has one row of six numbers for each way, so a row at the hub shows which way is open.
 """
 
 from __future__ import annotations

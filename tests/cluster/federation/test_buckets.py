@@ -1,4 +1,4 @@
-"""A data set in a bucket, with real pods: one fetches it from the storage, one trains and cannot reach it."""
+"""A dataset in a bucket, with real pods: one fetches it from the storage, one trains and cannot reach it."""
 
 from __future__ import annotations
 
@@ -66,7 +66,7 @@ def fill(wan: str, server: s3.Server, prefix: str, objects: Mapping[str, str]) -
     subprocess.run(network.inside(wan, sys.executable, "-c", _FILL, request).argv, check=True)
 
 
-@pytest.mark.promise("Only the Job that copies a data set from a bucket can reach the bucket")
+@pytest.mark.promise("Only the Job that copies a dataset from a bucket can reach the bucket")
 def test_a_data_set_comes_out_of_a_bucket_and_no_client_reaches_it(
     clusters: Clusters, bare: provider.Bare
 ) -> None:
@@ -120,7 +120,7 @@ def test_a_data_set_comes_out_of_a_bucket_and_no_client_reaches_it(
                     "metadata": {"name": SECRET, "namespace": "hanse"}, "stringData": dict(server.reader),
                 },
             )  # fmt: skip
-            availability = eventually(lambda: available("2 objects"), "the data set")
+            availability = eventually(lambda: available("2 objects"), "the dataset")
             assert availability == "2 objects (10 B) fetched; clients mount them read-only."
             clusters.in_round(NAME, 1)
 

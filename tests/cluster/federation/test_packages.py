@@ -211,7 +211,7 @@ def index_in_settings(
 def test_kubectl_alone_is_enough_with_an_index_and_copies_take_the_wheel_from_a_mirror(
     clusters: Clusters, tmp_path: Path
 ) -> None:
-    """The data set is private, so two copies share one environment."""
+    """The dataset is private, so two copies share one environment."""
     name, edge = "from-an-index", clusters.edges[0]
     package = wheels.package(tmp_path / "blobs", "indexed")
     wheel = package.wheels[0].name, (tmp_path / "blobs" / package.wheels[0].sha256).read_bytes()

@@ -1,4 +1,4 @@
-"""A private data set on a real edge: its copies as pods, and its budget over the edge's life."""
+"""A private dataset on a real edge: its copies as pods, and its budget over the edge's life."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ def train(clusters: Clusters, name: str) -> None:
     )
 
 
-@pytest.mark.promise("A data set's budget survives its renaming, and leaving and joining")
+@pytest.mark.promise("A dataset's budget survives its renaming, and leaving and joining")
 def test_pods_see_only_their_part_and_the_budget_outlives_everything(clusters: Clusters) -> None:
     edge, renamed = clusters.edges[0], f"{NAME}-renamed"
     owner, selector = clusters.lab.kubeconfig(edge), f"hanse.dev/training={NAME}"

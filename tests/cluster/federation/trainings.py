@@ -1,8 +1,8 @@
 """Trainings on real clusters, from the view of their three users: applied with kubectl, and followed by their
 status.
 
-The session's federation is shared (`conftest.py`). Each test uses its own names for the training and the data
-set, so that tests do not affect each other.
+The session's federation is shared (`conftest.py`). Each test uses its own names for the training and the
+dataset, so that tests do not affect each other.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ class Clusters:
         rules: Sequence[Mapping[str, Any]] | None = None,
         volume: Manifest | None = None,
     ) -> None:
-        """Declare a data set of small files, or in this volume, and a policy for it that allows all, or these
+        """Declare a dataset of small files, or in this volume, and a policy for it that allows all, or these
         rules.
         """
         config_map = {
@@ -111,7 +111,7 @@ class Clusters:
         )
 
     def withdraw_offers(self) -> None:
-        """Delete the data sets and policies of all edges."""
+        """Delete the datasets and policies of all edges."""
         for edge in self.edges:
             self.kubectl(edge, "delete", "edgedatasets,edgepolicies", "--all", "-n", "hanse")
 
@@ -134,7 +134,7 @@ class Clusters:
         labels: Mapping[str, str] | None = None,
         **spec: Any,
     ) -> None:
-        """Apply a training of this name over the data set of this name; `spec` is laid over the defaults."""
+        """Apply a training of this name over the dataset of this name; `spec` is laid over the defaults."""
         app = {
             "apiVersion": "v1",
             "kind": "ConfigMap",

@@ -134,7 +134,7 @@ def begin_on_the_version_before(federation: Federation) -> None:
 
 
 def until_spent(clusters: Clusters, epsilon: str) -> None:
-    """Wait until the private training has ended, and its data set shows this total."""
+    """Wait until the private training has ended, and its dataset shows this total."""
 
     def read_row() -> str:
         return clusters.kubectl(BY_JOIN, "get", "edgedatasets", test_private.NAME, "-n", "hanse")

@@ -20,7 +20,7 @@ class Mode(enum.StrEnum):
     MASKS: secure aggregation.
     DIFFERENCES: arrays travel as differences.
     RESUME: the aggregator and a client are killed, and continue from what they have saved.
-    PRIVATE: each data set is private.
+    PRIVATE: each dataset is private.
     PACKAGES: each module of the app imports a package from its lock.
     SERVING: `hanse serve` must answer with the model that the training has stored.
     """
@@ -61,7 +61,7 @@ class Cell:
     def examples(self, site: int) -> int | None:
         """Return the weight that a gate gives the site's replies; None if the app's own counts.
 
-        Members that share their noise have equal weights, so private data sets are declared equally large.
+        Members that share their noise have equal weights, so private datasets are declared equally large.
         """
         if not self.modes & PROTECTIONS:
             return None

@@ -111,7 +111,7 @@ CONFLICTS = (
     ),
     Conflict(
         {Mode.PRIVATE},
-        r"a private data set answers no queries",
+        r"a private dataset answers no queries",
         Explains.FAILURE,
         "actions errors queries queries-unsent",
     ),

@@ -20,7 +20,7 @@ from tests.fakes import package_index
 from tests.process import deaths, federations, running
 
 EPSILON, DELTA, PARTS = 100, 1e-5, 2
-"""Of private data sets: the least noise that two copies allow."""
+"""Of private datasets: the least noise that two copies allow."""
 
 _PREDICTOR = """
 import numpy as np

@@ -1,4 +1,4 @@
-"""Dividing a private data set: no part depends on a person of another part."""
+"""Dividing a private dataset: no part depends on a person of another part."""
 
 import gzip
 import hashlib

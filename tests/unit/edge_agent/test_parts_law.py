@@ -118,7 +118,7 @@ def parquet_tables(clinic: Clinic) -> tuple[dict[str, object], list[dict[str, by
     return {}, [file(clinic.rows), file(clinic.neighbour())]
 
 
-@pytest.mark.promise("A change of one person changes one part of a private data set")
+@pytest.mark.promise("A change of one person changes one part of a private dataset")
 @pytest.mark.parametrize(("tables", "count"), [(text_tables, 300), (parquet_tables, 40)])
 def test_a_change_of_one_person_changes_one_part_only(tmp_path, rng, tables, count):
     first_seed, compared = rng.randrange(1 << 32), 0

@@ -1,4 +1,4 @@
-"""What a reviewed trainer gets of a data set."""
+"""What a reviewed trainer gets of a dataset."""
 
 import json
 from pathlib import Path

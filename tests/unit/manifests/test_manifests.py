@@ -76,7 +76,7 @@ def test_crashing_coordinators_do_not_block_a_drain() -> None:
 
 
 OWNED_BY_ALL = {"Namespace", "CustomResourceDefinition", "PersistentVolumeClaim"}
-"""Deleting one deletes what others keep: their trainings, data sets and policies, data and models."""
+"""Deleting one deletes what others keep: their trainings, datasets and policies, data and models."""
 
 
 def test_what_others_depend_on_is_in_no_manifest_that_people_delete() -> None:

@@ -54,7 +54,7 @@ def test_files_are_those_that_were_compared() -> None:
 
 @pytest.mark.parametrize("name", UCI_ROWS)
 def test_manifests_agree_with_the_files(name: str) -> None:
-    """An edge's data set mounts the file that its kustomization packs, and declares its rows."""
+    """An edge's dataset mounts the file that its kustomization packs, and declares its rows."""
     edge = HOSPITALS / "edges" / name
     dataset = yaml.safe_load((edge / "dataset.yaml").read_text())["spec"]
     kustomization = yaml.safe_load((edge / "kustomization.yaml").read_text())

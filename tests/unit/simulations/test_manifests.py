@@ -15,8 +15,8 @@ SIMULATIONS = pathlib.Path(__file__).resolve().parents[3] / "simulations"
     [("hospitals", 4, "heart-disease"), ("digits-torch", 10, "digits"), ("clinic-lora", 3, "notes")],
 )
 def test_manifests_load_and_fit_together(name: str, want_edges: int, want_dataset: str) -> None:
-    """kubectl could read the manifests of the hub and of each edge, and every edge has the requested data
-    set.
+    """kubectl could read the manifests of the hub and of each edge, and every edge has the requested
+    dataset.
     """
     directory = SIMULATIONS / name
     hub = [resource.manifest() for resource in manifests.load_directory(directory)]

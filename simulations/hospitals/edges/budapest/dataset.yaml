@@ -1,4 +1,4 @@
-# Hungarian Institute of Cardiology, Budapest: the data set's name, where a training finds it, and what the hub may know of it.
+# Hungarian Institute of Cardiology, Budapest: the dataset's name, where a training finds it, and what the hub may know of it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

@@ -1,4 +1,4 @@
-# Cleveland Clinic Foundation: the data set's name, where a training finds it, and what the hub may know of it.
+# Cleveland Clinic Foundation: the dataset's name, where a training finds it, and what the hub may know of it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

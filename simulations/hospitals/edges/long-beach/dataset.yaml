@@ -1,4 +1,4 @@
-# V.A. Medical Center, Long Beach: the data set's name, where a training finds it, and what the hub may know of it.
+# V.A. Medical Center, Long Beach: the dataset's name, where a training finds it, and what the hub may know of it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

@@ -1,4 +1,4 @@
-# University Hospital, Zurich: the data set's name, where a training finds it, and what the hub may know of it.
+# University Hospital, Zurich: the dataset's name, where a training finds it, and what the hub may know of it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

@@ -1,4 +1,4 @@
-# What the owner of this site's data declares: the data set, and who may train on it.
+# What the owner of this site's data declares: the dataset, and who may train on it.
 apiVersion: hanse.dev/v1alpha1
 kind: EdgeDataset
 metadata:

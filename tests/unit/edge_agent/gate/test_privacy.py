@@ -318,7 +318,7 @@ async def test_the_gate_keeps_the_budget_even_if_too_many_trainings_were_admitte
     assert sorted(type(outcome).__name__ for outcome in outcomes) == ["Refused", "Refused", "Reply"]
 
 
-@pytest.mark.promise("A training that would exceed a data set's budget is refused before it starts")
+@pytest.mark.promise("A training that would exceed a dataset's budget is refused before it starts")
 async def test_a_refusal_names_what_fits_beside_a_running_training(edge):
     data = protection(epsilon="4")
     await edge.training("a", data, release=Release(arrays=("*",), epsilon="3"))("m")

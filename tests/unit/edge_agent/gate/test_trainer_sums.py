@@ -52,7 +52,7 @@ class Gate:
 async def test_the_best_attack_on_neighbouring_data_sets(tmp_path, noise_factor, is_broken):
     """Each value of the model is one trial, because its noise is independent of the others.
 
-    In each trial, the two data sets differ in a person whose gradient is huge, and points up or down. The
+    In each trial, the two datasets differ in a person whose gradient is huge, and points up or down. The
     attacker knows all other persons, and adds up what all rounds have released.
     """
     trials, rounds, gate = 100_000, 4, Gate(tmp_path, {"metrics": "Never"}, rounds=4)

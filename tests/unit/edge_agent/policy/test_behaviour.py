@@ -124,10 +124,10 @@ def answer(rule: dict[str, Any], request: decision.Request, **known: Any) -> str
 
 def test_the_answer_compares_what_can_leave_with_the_data_set() -> None:
     request = request_of(ASSIGNMENT)
-    assert "at most 5.0 kB in this training. That is room for the whole data set (3.9 kB)." in answer(
+    assert "at most 5.0 kB in this training. That is room for the whole dataset (3.9 kB)." in answer(
         TUTORIAL, request, dataset_bytes=3935
     )
-    assert "That is 1.0% of the whole data set (500.0 kB)" in answer(TUTORIAL, request, dataset_bytes=500_000)
+    assert "That is 1.0% of the whole dataset (500.0 kB)" in answer(TUTORIAL, request, dataset_bytes=500_000)
     assert "That is 41 B for each of your 123 examples." in answer(TUTORIAL, request)
 
 

@@ -151,7 +151,7 @@ REFUSALS = {
         {"datasets": ["stroke", "sepsis"]},
         {},
         Reason.POLICY_DENIED,
-        "policy cardiology-only of budapest allows data sets stroke or sepsis only, not heart-disease; "
+        "policy cardiology-only of budapest allows datasets stroke or sepsis only, not heart-disease; "
         "ask its owner or use an allowed one",
     ),
     "app": (
@@ -215,7 +215,7 @@ REFUSALS = {
         {"limits": {"minimumExamples": 300}},
         {},
         Reason.TOO_FEW_EXAMPLES,
-        "policy cardiology-only of budapest demands at least 300 examples, and data set heart-disease has "
+        "policy cardiology-only of budapest demands at least 300 examples, and dataset heart-disease has "
         "294; ask its owner to lower limits.minimumExamples or to add data",
     ),
     "denied": (

@@ -103,7 +103,7 @@ def test_what_is_just_allowed(stated: list[dict], changes: dict) -> None:
         ([DENY | {"trainings": [{"namespace": "lab"}]}], {}, "denies trainings lab/*"),
         ([DENY | {"creators": ["ada"]}], {}, "denies certain creators"),
         ([DENY | {"purposes": ["Risk"]}], {}, "denies purposes Risk or none"),
-        ([DENY | {"datasets": ["a", "b", "rows"]}], {}, "denies data sets a, b or rows;"),
+        ([DENY | {"datasets": ["a", "b", "rows"]}], {}, "denies datasets a, b or rows;"),
         ([DENY | {"apps": {"digests": [DIGEST]}}], {}, f"denies apps with digest {DIGEST}"),
         ([DENY | {"strategies": ["Fed*"]}], {}, "denies strategies Fed*"),
         ([DENY | {"schedule": {"windows": ["Tue 11:00-13:00"]}}], {}, "denies it during Tue 11:00-13:00"),

@@ -1,4 +1,4 @@
-"""Each kind of a data set's source reaches a pod, and keeps the name under which its budget is stored."""
+"""Each kind of a dataset's source reaches a pod, and keeps the name under which its budget is stored."""
 
 import pytest
 

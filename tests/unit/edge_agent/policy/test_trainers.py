@@ -85,7 +85,7 @@ def test_the_owner_reads_what_is_trusted_before_an_approval():
         REQUEST, "trainer", [owner], NOW, protection=data, available=data.limit
     )
     text = " ".join(asked.leaves)
-    assert "divided by the 40 that the data set declares" in text
+    assert "divided by the 40 that the dataset declares" in text
     assert "the gate cannot check" in text
     assert "copies" not in text
     (published,) = summaries.describe_rules("rows", [owner], data)

@@ -1,4 +1,4 @@
-"""The app that compares data sets: its results reveal no person, and it reads files as people save them."""
+"""The app that compares datasets: its results reveal no person, and it reads files as people save them."""
 
 from __future__ import annotations
 
@@ -109,7 +109,7 @@ def test_a_problem_is_told_without_a_value(tmp_path: Path) -> None:
     """Messages leave the site, so they name only the line. A file's name may be a person's."""
     (tmp_path / "notes.csv").write_text(_lines() + "51,70,m,Mrs Miller\n")
     with pytest.raises(
-        row_reader.Unreadable, match=r"the data set's table, line 42: 4 values for 3 columns"
+        row_reader.Unreadable, match=r"the dataset's table, line 42: 4 values for 3 columns"
     ) as caught:
         histograms.count([tmp_path / "notes.csv"], {})
     assert "Miller" not in str(caught.value)

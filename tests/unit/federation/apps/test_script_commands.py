@@ -73,7 +73,7 @@ def test_the_data_appear_at_the_path_after_each_start(
 
 def test_a_file_of_the_app_never_stands_in_for_the_data(tmp_path: Path) -> None:
     app, data = (write(tmp_path / name, {"rows.json": name}) for name in ("app", "edge"))
-    with pytest.raises(errors.InvalidProject, match=r"both the app and the data set have rows\.json"):
+    with pytest.raises(errors.InvalidProject, match=r"both the app and the dataset have rows\.json"):
         data_links.create(app, ".", {"data": str(data)})
     with pytest.raises(errors.InvalidProject, match=r"data: \$\(MOUNT_PATH\)"):
         data_links.create(app, "data", {})

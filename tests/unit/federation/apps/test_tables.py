@@ -168,5 +168,5 @@ def test_parquet_means_the_same_as_csv(file: Path, monkeypatch: pytest.MonkeyPat
 
 
 def test_an_empty_directory_is_not_blamed_on_the_node_config(tmp_path: Path) -> None:
-    with pytest.raises(row_reader.Unreadable, match=r"^the data set's directory has no file"):
+    with pytest.raises(row_reader.Unreadable, match=r"^the dataset's directory has no file"):
         table_files.list_files({"data": str(tmp_path)})

@@ -1,4 +1,4 @@
-"""Data sets of Hugging Face: declared ones travel with the app, and others are noticed."""
+"""Datasets of Hugging Face: declared ones travel with the app, and others are noticed."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def repo_info(name, revision, repo_type, files_metadata):
 """
 
 
-@pytest.mark.promise("A declared data set is where load_dataset finds it without a network")
+@pytest.mark.promise("A declared dataset is where load_dataset finds it without a network")
 def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
     tmp_path: Path,
     session: Session,
@@ -62,7 +62,7 @@ def test_a_declared_data_set_lies_in_the_working_directory_without_its_code(
     (app / "study.py").write_text("from datasets import load_dataset\nload_dataset('org/rows')")
 
     readiness.check(session, app, {"app": {}}, is_pinned=False)
-    assert "every edge gets all of the data set org/rows (9 B)" in notes.text
+    assert "every edge gets all of the dataset org/rows (9 B)" in notes.text
     assert "no edge can download" not in notes.text
     lock = locking.check(app)
     assert [file.name for file in lock.files] == ["org/rows/train.csv"]

@@ -1,4 +1,4 @@
-"""Only the owner sets a data set's protections, and no text leaves that the owner's columns do not cover."""
+"""Only the owner sets a dataset's protections, and no text leaves that the owner's columns do not cover."""
 
 import datetime as dt
 import json

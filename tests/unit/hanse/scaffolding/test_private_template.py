@@ -23,7 +23,7 @@ def test_the_rules_trust_no_app_until_an_owner_names_it(tmp_path):
     assert simulated.edges[0].resources[-1].spec.rules[0].apps.digests == (digest,)
     site.write_text(site.read_text().replace(reviewed_apps.PLACEHOLDER, digest))
     assert trial()["reviewedTrainer"]
-    assert "divided by the 150 that the data set declares" in trial()["leaves"][0]
+    assert "divided by the 150 that the dataset declares" in trial()["leaves"][0]
 
 
 def test_the_columns_of_a_table_are_described_with_a_warning(tmp_path, capsys):

@@ -75,7 +75,7 @@ async def test_enough_clusters_start_one_aggregator(scene: Scene) -> None:
 
 
 async def test_an_edge_lacks_no_data_set_before_its_list_is_seen(scene: Scene) -> None:
-    """The controller learns of a session at once, and of the edge's data sets through a watch."""
+    """The controller learns of a session at once, and of the edge's datasets through a watch."""
     for status, reason in (({}, "NotConnected"), ({"datasets": []}, "DatasetNotOffered")):
         await scene.store.replace_status(*stores.Key("EdgeCluster", "zurich"), status)
         await scene.apply()

@@ -14,7 +14,7 @@ from coordinator.operator.planning import desired, snapshot
 from federation.api.training import read_status
 
 THREE = (scene.cluster("a"), scene.cluster("b"), scene.cluster("c"))
-FETCHING = snapshot.Report("WAITING", "DatasetUnavailable", "The data set is being fetched.")
+FETCHING = snapshot.Report("WAITING", "DatasetUnavailable", "The dataset is being fetched.")
 CLOSED = snapshot.Report("WAITING", "OutsideSchedule", "Rule nights opens at 20:00.")
 REFUSED = snapshot.Report("REFUSED", "PolicyDenied", "Rule x says no.")
 UP = snapshot.Aggregator(started=True, address="127.0.0.1:1", server_name="s")
@@ -252,9 +252,9 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
         "False NoClusterSelected: No cluster of the federation matches the selector, 2 needed. Let clusters "
         "join with `hanse join`, or widen spec.clusters.selector.",
     ),
-    "no data set": (
+    "no dataset": (
         {"clusters": tuple(scene.cluster(name, offered={}) for name in "ab")},
-        "False NoSuchDataset: No cluster offers the data set heart-disease; correct spec.dataset, or ask an "
+        "False NoSuchDataset: No cluster offers the dataset heart-disease; correct spec.dataset, or ask an "
         "owner to declare an EdgeDataset of this name.",
     ),
     "some are disconnected": (

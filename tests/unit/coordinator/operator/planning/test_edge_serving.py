@@ -15,7 +15,7 @@ State = reasons.ServingState
 
 
 def cluster(name: str, dataset: str = "heart", acceptance: str = "Accepted", **labels: str) -> dict[str, Any]:
-    """An EdgeCluster that offers this data set."""
+    """An EdgeCluster that offers this dataset."""
     spec = {"acceptance": acceptance, "labels": labels}
     return {"metadata": {"name": name}, "spec": spec, "status": {"datasets": [{"name": dataset}]}}
 
@@ -97,7 +97,7 @@ def test_an_edge_that_is_away_keeps_its_version() -> None:
     ],
 )
 def test_a_model_is_evaluated_by_a_valid_training(source: dict[str, Any]) -> None:
-    """It has the app, the data set and the store of the training that made the model, and trains nothing."""
+    """It has the app, the dataset and the store of the training that made the model, and trains nothing."""
     made_by = {
         "metadata": {"name": "hospitals", "namespace": "cardiology"},
         "spec": {

@@ -22,7 +22,7 @@ CHANGES: dict[str, tuple[dict[str, Any], dict[str, Any], bool]] = {
     "the app": (AGAIN, AGAIN | {"app": {"digest": "sha256:" + "5b" * 32}}, True),
     "a stop after the end": (AGAIN, AGAIN | {"stop": True, "clusters": {"minimum": 2}}, False),
     "a stop that is taken back": (AGAIN | {"stop": True}, AGAIN, True),
-    "another data set, without the policy": ({}, {"dataset": "lungs"}, False),
+    "another dataset, without the policy": ({}, {"dataset": "lungs"}, False),
     "the policy itself": ({}, AGAIN | {"clusters": {"minimum": 2}}, False),
 }
 

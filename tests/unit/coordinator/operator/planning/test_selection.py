@@ -53,11 +53,11 @@ CASES = {
         "Its agent is not connected to the hub; start the agent of zurich, or check that it can reach the "
         "hub.",
     ),
-    "other data sets": (
+    "other datasets": (
         scene.cluster("zurich", offered={"strokes": None, "lungs": 3}),
         "Excluded",
         "DatasetNotOffered",
-        "It does not offer the data set heart-disease (it offers lungs, strokes); its owner can declare an "
+        "It does not offer the dataset heart-disease (it offers lungs, strokes); its owner can declare an "
         "EdgeDataset of this name, or spec.dataset can name another.",
     ),
     "busy": (
@@ -292,7 +292,7 @@ def test_a_client_in_mid_training_has_a_link_of_its_own(
 @pytest.mark.parametrize("connected", [True, False])
 @pytest.mark.parametrize("report", [None, "RUNNING", "REFUSED", "FAILED"])
 def test_an_edge_that_was_asked_stays_so(report: str | None, connected: bool) -> None:
-    """This holds if its data set is created again, its owner denies for a while, its agent disconnects, or
+    """This holds if its dataset is created again, its owner denies for a while, its agent disconnects, or
     another hub leads.
 
     An edge that loses its assignment deletes its client's state.

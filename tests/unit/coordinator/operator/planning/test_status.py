@@ -251,7 +251,7 @@ def test_who_contributed_nothing_did_not_complete() -> None:
     assert entries[2]["lastUpdateAt"] == snapshot.timestamp(scene.NOW)
     keeping = [scene.cluster(name, keeps_results=frozenset({"heart-disease"})) for name in cluster_progress]
     entry = scene.rendered(dataclasses.replace(snap, clusters=tuple(keeping)))["clusters"][2]
-    assert "has written stays there; ask the data set's owner" in entry["message"]
+    assert "has written stays there; ask the dataset's owner" in entry["message"]
 
 
 def test_an_aggregator_that_dies_fails_the_training_with_its_last_lines() -> None:

@@ -77,7 +77,7 @@ def test_a_replaced_session_was_lost_just_now(agents: links.AgentLinks, clock: C
 
 
 def test_a_session_counts_once_its_offers_are_known(agents: links.AgentLinks, clock: Clock) -> None:
-    """Before that, the hub must not report that a cluster has no data sets."""
+    """Before that, the hub must not report that a cluster has no datasets."""
     agents.open("zurich")
     assert not agents.connected("zurich")
     agents.offered("zurich")

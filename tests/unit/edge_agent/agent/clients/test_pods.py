@@ -140,8 +140,8 @@ def test_what_it_may_use(case: str) -> None:
 
 
 def test_data_that_no_pod_can_mount_start_no_client() -> None:
-    """The sentence is the data set's."""
-    lost = dataclasses.replace(OFFER, mount=None, unavailable="data set heart is elsewhere")
+    """The sentence is the dataset's."""
+    lost = dataclasses.replace(OFFER, mount=None, unavailable="dataset heart is elsewhere")
     with pytest.raises(offers.DatasetUnavailable, match="is elsewhere"):
         client_workloads.build_pod("h", ASSIGNMENT, decision.Allowed("r"), lost, BROUGHT, SETTINGS)
 

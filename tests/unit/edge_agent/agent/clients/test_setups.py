@@ -75,7 +75,7 @@ def start() -> lifecycle.AssignmentStateMachine:
     return table
 
 
-@pytest.mark.promise("A client is replaced when its owner changes its data set or its limits")
+@pytest.mark.promise("A client is replaced when its owner changes its dataset or its limits")
 @pytest.mark.parametrize("change", CHANGES)
 def test_a_change_replaces_the_client_once(change: str) -> None:
     table, decided = start(), events.Decided(UID, CHANGES[change].decide())

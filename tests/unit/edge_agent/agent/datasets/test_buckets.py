@@ -1,4 +1,4 @@
-"""Tests for what a data set in a bucket becomes, and for the sentences about it."""
+"""Tests for what a dataset in a bucket becomes, and for the sentences about it."""
 
 from __future__ import annotations
 

@@ -90,7 +90,7 @@ def test_a_pipe_among_the_files(at: machine_paths.MachinePaths, tmp_path: Path) 
     [
         ("resources/stop.yaml", "kind: EdgePolicy\n  spec: {", "stop.yaml"),
         ("resources/kustomization.yaml", "resources: [data.yaml]", "rules.yaml is not read"),
-        ("resources/twin.yaml", None, "data set numbers is declared twice"),
+        ("resources/twin.yaml", None, "dataset numbers is declared twice"),
         ("resources/release.yaml", "", "release.yaml has no object"),
         ("resources/release.yml", "# The release for\n---\n", "release.yml has no object"),
         ("resources/release.json", "\0\0", "release.json has no object"),
@@ -145,7 +145,7 @@ def test_a_data_set_that_would_show_private_data_or_results_is_unavailable(
     declared = owner_rules.Rules(at).read().offers
     assert [offer.name for offer in declared if offer.unavailable] == refused
     assert "secret" not in (declared[0].unavailable or "")
-    assert ("data set secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)
+    assert ("dataset secret" in data_checks.of_neighbours(declared[0], declared)) == bool(refused)
 
 
 def test_a_manifest_that_cannot_be_examined_does_not_count_as_absent(at: machine_paths.MachinePaths) -> None:

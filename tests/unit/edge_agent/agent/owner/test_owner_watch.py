@@ -63,7 +63,7 @@ class Api:
 
 
 class Buckets:
-    """Stands in for the buckets; no data set uses one."""
+    """Stands in for the buckets; no dataset uses one."""
 
     async def run(self, on_change: Any) -> None:
         await asyncio.Event().wait()
@@ -73,7 +73,7 @@ class Buckets:
 
 
 async def test_a_status_that_could_not_be_written_is_written_later() -> None:
-    """A training ends while the edge's API server is unreachable. Its data set must not stay marked as in
+    """A training ends while the edge's API server is unreachable. Its dataset must not stay marked as in
     use.
     """
     api = Api()

@@ -66,7 +66,7 @@ def test_a_packed_training_gets_the_same_answer(policy_test, tmp_path):
 
 def test_a_refusal_has_its_cause(policy_test):
     assert "allows 2 rounds" in policy_test([{"name": "short", "limits": {"rounds": 2}}], code=1)
-    assert "offers no data set lungs" in policy_test([FILTERED], "--set", "spec.dataset=lungs", code=1)
+    assert "offers no dataset lungs" in policy_test([FILTERED], "--set", "spec.dataset=lungs", code=1)
     assert "has 5" in policy_test(
         [{"name": "many", "release": {"minimumExamples": 11}}], "--examples", "5", code=1
     )

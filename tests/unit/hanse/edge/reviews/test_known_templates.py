@@ -166,7 +166,7 @@ def test_the_review_begins_with_whom_the_owner_must_trust(tmp_path: Path, templa
     assert exact == "It sends exact sums and models"
     assert "can compute single persons' values from them, up to whole rows" in attack
     assert "only for partners whom you would trust" in trust
-    assert remedy.startswith("Only a private data set")
+    assert remedy.startswith("Only a private dataset")
     assert ("A study cannot use one" in others) == (template == "study")
 
 

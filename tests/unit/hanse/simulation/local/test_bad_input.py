@@ -133,7 +133,7 @@ CASES: dict[str, tuple[Change, list[str], list[str]]] = {
         ["num-rounds"],
         [],
     ),
-    "data set that no edge offers": (_training(dataset="letters"), ["letters", "numbers"], []),
+    "dataset that no edge offers": (_training(dataset="letters"), ["letters", "numbers"], []),
     "quorum above the edges": (
         _training(clusters__minimum=3),
         ["spec.clusters.minimum", "3", "2 edges"],

@@ -13,7 +13,7 @@ from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
     ("error", "words"),
     [
         ("OSError: cannot open weights/first.bin", "weights/first.bin exists but is not packed"),
-        ("FileNotFoundError: data/rows.csv", "each edge's data set at `data`"),
+        ("FileNotFoundError: data/rows.csv", "each edge's dataset at `data`"),
         ("FileNotFoundError: logs/run.txt", "directories in [tool.hanse.scripts]"),
         ("no client: ModuleNotFoundError: No module named 'ox'", "package with ox"),
         ("no client: ModuleNotFoundError: No module named 'ox'", "hanse app lock"),

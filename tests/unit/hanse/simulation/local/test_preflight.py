@@ -120,7 +120,7 @@ def test_results_where_no_models_can_be(plan: scenario.Scenario) -> None:
 
 
 def test_dataset_that_nobody_offers(plan: scenario.Scenario) -> None:
-    """The message contains the requested data set and the available ones."""
+    """The message contains the requested dataset and the available ones."""
     with pytest.raises(SimulationError, match="no edge offers letters; they offer numbers"):
         check(scenario.with_settings(plan, ["spec.dataset=letters"]))
 

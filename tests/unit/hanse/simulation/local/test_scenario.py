@@ -22,7 +22,7 @@ HOSPITALS = Path(__file__).resolve().parents[5] / "simulations" / "hospitals"
 
 @pytest.fixture
 def directory(tmp_path: Path) -> Path:
-    """Three edges; the first two hold the parts of one data set."""
+    """Three edges; the first two hold the parts of one dataset."""
     edges = {
         "a": {"partition-id": 0, "num-partitions": 2},
         "b": {"partition-id": 1, "num-partitions": 2},
@@ -199,7 +199,7 @@ def test_settings_are_validated(setting: str, directory: Path) -> None:
 
 
 def test_copies_of_edges(directory: Path) -> None:
-    """Additional edges are copies of the existing ones in turn, with the same labels. The data set is
+    """Additional edges are copies of the existing ones in turn, with the same labels. The dataset is
     partitioned again.
     """
     plan = scenario.with_edges(scenario.read(directory), 5)
