@@ -12,7 +12,14 @@ from hanse.doctor import installations, requirements
 
 ROOT = Path(__file__).resolve().parents[1]
 RECORD = ROOT / "hanse/doctor" / requirements.EARLIER_RELEASES
-COMMITS = {"0.2": "e3d6a726", "0.3": "c7b5e332", "0.4": "1fd510a9", "0.5": "17379ad5", "0.6": "00977fbb"}
+COMMITS = {
+    "0.2": "e3d6a726",
+    "0.3": "c7b5e332",
+    "0.4": "1fd510a9",
+    "0.5": "17379ad5",
+    "0.6": "00977fbb",
+    "0.7": "05431a9c",
+}
 
 
 def text() -> str:

@@ -221,7 +221,11 @@ def test_the_templates_of_release_040_are_recognised(tmp_path: Path) -> None:
     assert len(list(sources.glob("simulations/templates/*/app/pyproject.toml"))) == 6
 
 
-TEMPLATE_COUNTS = {earlier_releases.WITH_PLANS: 6, earlier_releases.WITH_TEXTS: 7}
+TEMPLATE_COUNTS = {
+    earlier_releases.WITH_PLANS: 6,
+    earlier_releases.WITH_TEXTS: 7,
+    earlier_releases.WITH_RETRIES: 7,
+}
 SINCE_050 = earlier_releases.ALL[earlier_releases.ALL.index(earlier_releases.WITH_PLANS) :]
 
 
