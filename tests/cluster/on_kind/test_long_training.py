@@ -1,7 +1,8 @@
 """One training of two clusters and a machine begins on the version before, and meets one event in each round.
 
-The first edge's client waits in each of these rounds until the event is over. Each update depends on its
-edge's data and on the number of calls. So a missing edge, a repeated call or a lost state changes the model.
+The first edge's client waits in each of these rounds until the event is over. The model has 4 MB. Each
+update depends on its edge's data, and on the client's state: the number of calls, and the update before. So a
+missing edge, a repeated call or a lost state changes the model.
 """
 
 from __future__ import annotations
@@ -39,6 +40,23 @@ NAME = "long"
 TRAINING = f"{NAMESPACE}/{NAME}"
 FIRST_EVENT_ROUND = 2
 PACKAGE = "brought"
+MODEL_BYTES = 4_000_000
+"""Arrays of this size travel in several chunks, and the journal keeps them in files."""
+SERVER_APP = federations.SERVER_APP.replace(
+    "np.zeros((4, 3), np.float32)", f"np.random.RandomState(0).rand({MODEL_BYTES // 4}).astype(np.float32)"
+)
+WITH_MOMENTUM = """
+def average_with_last_update(message, context, call_next):
+    reply = call_next(message, context)
+    arrays = reply.content["arrays"]
+    for name, last in context.state.get("last-update", {}).items():
+        arrays[name] = Array((arrays[name].numpy() + last.numpy()) / np.float32(2))
+    context.state["last-update"] = ArrayRecord(dict(arrays))
+    return reply
+
+
+@app.train(mods=[average_with_last_update])"""
+CLIENT_APP = counting.CLIENT_APP.replace("@app.train()", WITH_MOMENTUM)
 SHOWS_PACKAGE = f"""
 import {PACKAGE}
 
@@ -94,8 +112,8 @@ def write_project(directory: Path) -> projects.Project:
     package = directory / "app" / "tiny"
     package.mkdir(parents=True)
     (package / "__init__.py").touch()
-    (package / "server_app.py").write_text(f"{federations.SERVER_APP}\nimport {PACKAGE}\n")
-    (package / "client_app.py").write_text(counting.CLIENT_APP + SHOWS_PACKAGE)
+    (package / "server_app.py").write_text(f"{SERVER_APP}\nimport {PACKAGE}\n")
+    (package / "client_app.py").write_text(CLIENT_APP + SHOWS_PACKAGE)
     pyproject = federations.PYPROJECT.replace('"flwr>=1.22", "numpy>=1.26"', f'"{PACKAGE}"')
     (package.parent / "pyproject.toml").write_text(pyproject)
     run_config = {"rounds": FIRST_EVENT_ROUND + len(EVENTS), "fraction-evaluate": 0.0}
@@ -273,7 +291,9 @@ def check_the_result(federation: Federation, directory: Path) -> None:
     simulate = ("simulate", federation.project.directory, "--keep", directory / "simulated", "-o", "json")
     simulation = federation.administrators.new.run(*simulate, variables=federation.index_variables)
     federation.hanse(HUB, "models", TRAINING, "--to", directory / "model")
-    sha256 = hashlib.sha256((directory / "model" / "model.safetensors").read_bytes()).hexdigest()
+    model = (directory / "model" / "model.safetensors").read_bytes()
+    assert len(model) > MODEL_BYTES
+    sha256 = hashlib.sha256(model).hexdigest()
     assert sha256 == status["model"]["sha256"] == json.loads(simulation.stdout)["model"]["sha256"]
     for edge in federation.clusters.edges:
         federation.hanse(edge, "audit", "verify")
