@@ -37,7 +37,7 @@ from tests.bench import (
     tables,
     torch_packages,
 )
-from tests.bench.realistic import comparison
+from tests.bench.realistic import comparison, ranks
 
 PAGE = hanse.ROOT / "docs" / "reference" / "benchmarks.md"
 RESULTS = hanse.ROOT / "bench-results"
@@ -45,6 +45,7 @@ RESULTS = hanse.ROOT / "bench-results"
 PARTS = (
     comparison.PART,
     comparison.DISTILBERT_PART,
+    ranks.PART,
     start.PART,
     second_run.PART,
     first_lab.PART,

@@ -33,6 +33,10 @@ class Spread:
         """Median, lowest and highest seconds as cells of a table."""
         return tuple(map(duration, (self.median, self.lowest, self.highest)))
 
+    @property
+    def duration_with_range(self) -> str:
+        return "{} ({} to {})".format(*self.durations)
+
 
 def spread(values: Sequence[float]) -> Spread:
     """Median, lowest, highest and number of values; raises ValueError if there are none."""

@@ -22,6 +22,12 @@ BY_PART = {
         The method is that of the ResNet-18. The model is a classifier of 268 MB with random weights, and a
         round has 4 batches of 32 texts with 32 tokens.
     """,
+    "ranks": """
+        One site trains the ResNet-18 with DistributedDataParallel, on two ranks with gloo and one CPU each.
+        Hanse is `hanse simulate` with `spec.client.processes`, a gate and mTLS on loopback. Under `torchrun`,
+        a loop calls the same training function, and sends the model nowhere. Both run three times, in turns,
+        and a run's first round of three does not count. The memory is the peak of all processes (PSS).
+    """,
     "start": "Each time begins with the command, and includes Python's imports. All run three times.",
     "second-run": """
         A small network trains on three edges, and all packages are cached. The time runs from the command to

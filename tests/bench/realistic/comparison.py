@@ -137,7 +137,7 @@ def summarize(runs: Sequence[tuple[Round, int]]) -> list[str]:
     seconds = [(run.seconds, run.other_seconds, run.own_seconds) for run, _ in runs]
     sizes = [(run.down_bytes, run.up_bytes, memory_bytes) for run, memory_bytes in runs]
     return [
-        *("{} ({} to {})".format(*figures.spread(column).durations) for column in zip(*seconds, strict=True)),
+        *(figures.spread(column).duration_with_range for column in zip(*seconds, strict=True)),
         *(f"{statistics.median(column) / MB:.1f} MB" for column in zip(*sizes, strict=True)),
         str(len(runs)),
     ]

@@ -13,4 +13,7 @@ app = ServerApp()
 def main(grid: Grid, context: Context) -> None:
     config = context.run_config
     arrays = ArrayRecord(task.NETWORKS[config["network"]](config["width"]).state_dict())
-    FedAvg(fraction_evaluate=0.0).start(grid, arrays, num_rounds=config["num-server-rounds"])
+    strategy = FedAvg(
+        fraction_evaluate=0.0, min_train_nodes=config["sites"], min_available_nodes=config["sites"]
+    )
+    strategy.start(grid, arrays, num_rounds=config["num-server-rounds"])

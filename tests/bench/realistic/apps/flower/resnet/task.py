@@ -4,6 +4,7 @@ A ResNet with a width of 64 has 45 MB. DistilBERT has a width of 768, and 268 MB
 """
 
 import json
+import os
 import time
 import zlib
 from pathlib import Path
@@ -80,9 +81,11 @@ def train(
     began = time.time()
     model = NETWORKS[network](width)
     model.load_state_dict(weights)
+    rank = int(os.environ.get("RANK", "0"))
+    forward = nn.parallel.DistributedDataParallel(model) if torch.distributed.is_initialized() else model
     optimizer = torch.optim.SGD(model.parameters(), lr=0.01, momentum=0.9, weight_decay=5e-4)
     patterns = torch.randn(CLASSES, 3, 32, 32, generator=torch.Generator().manual_seed(0))
-    generator = torch.Generator().manual_seed(zlib.crc32(f"{site}/{round_number}".encode()))
+    generator = torch.Generator().manual_seed(zlib.crc32(f"{site}/{round_number}".encode()) + rank)
     for _ in range(steps):
         labels = torch.randint(CLASSES, (BATCH,), generator=generator)
         if isinstance(model, ResNet):
@@ -90,8 +93,9 @@ def train(
         else:
             inputs = torch.randint(VOCABULARY, (BATCH, TOKENS), generator=generator)
         optimizer.zero_grad()
-        nn.functional.cross_entropy(model(inputs), labels).backward()
+        nn.functional.cross_entropy(forward(inputs), labels).backward()
         optimizer.step()
-    with Path(timings).open("a", encoding="utf-8") as file:
-        file.write(json.dumps({"round": round_number, "began": began, "ended": time.time()}) + "\n")
+    if rank == 0:
+        with Path(timings).open("a", encoding="utf-8") as file:
+            file.write(json.dumps({"round": round_number, "began": began, "ended": time.time()}) + "\n")
     return model.state_dict()
