@@ -17,6 +17,7 @@ from safetensors.numpy import load_file
 
 from federation import gate_key
 from federation.api import policy
+from federation.apps import bundle
 from federation.audit import events, files
 from federation.kube import errors, stores
 from tests.fakes import resources, waiting
@@ -69,6 +70,7 @@ class Owner:
             {"name": team, "datasets": [team], "trainings": [{"namespace": team, "name": "*"}]}
             for team in ("cardiology", "oncology")
         )
+        protected["apps"] = {"digests": [bundle.pack(self._place / "scenario/app").digest]}
         self._put("policy", federations.policy([{**protected, **self._protection.rule, **changes}, plain]))
 
     def trust(self, owners: Mapping[str, Owner]) -> None:

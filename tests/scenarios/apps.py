@@ -71,7 +71,8 @@ rows = []
 @app.train()
 def train(message, context):
     if not rows:
-        rows.extend(pathlib.Path(context.node_config["table"]).read_text().split()[1:])
+        table = context.node_config.get("hanse.persons") or context.node_config["table"]
+        rows.extend(pathlib.Path(table).read_text().split()[1:])
         print(rows[0], flush=True)
     state = context.state.setdefault("state", MetricRecord({{"calls": 0}}))
     state["calls"] += 1
@@ -84,6 +85,10 @@ def train(message, context):
         direction = np.linspace(1, 2, array.shape[0], dtype=np.float32)
         arrays[name] = Array(array.numpy() + direction * np.float32(state["calls"] * len(rows) / 100))
     metrics = MetricRecord({{"num-examples": len(rows), "loss": 1 / state["calls"]}})
+    if steps := context.node_config.get("hanse.steps"):  # as a reviewed trainer, it sums no change
+        for name in arrays:
+            arrays[name] = Array(np.zeros(arrays[name].shape, np.int64))
+        metrics = MetricRecord({{"hanse.steps": steps}})
     return Message(RecordDict({{"arrays": arrays, "metrics": metrics}}), reply_to=message)
 """
 

@@ -40,6 +40,12 @@ PRIVATE = actors.Protection(
     },
 )
 """By dp-accounting, that epsilon pays for one sum whose noise equals its sensitivity."""
+MASKED_TRAINER = dataclasses.replace(
+    MASKED,
+    rule={**PRIVATE.rule, "privacy": {**MASKED.rule["privacy"], "trainer": "Reviewed"}},
+    dataset=PRIVATE.dataset,
+)
+"""DP-SGD under secure aggregation."""
 SMALL = actors.Protection(edges=1, values=10_000)
 ROUNDS = 5
 
@@ -65,11 +71,14 @@ def assert_model(team: actors.Team, rounds: list[dict[str, int]]) -> None:
 @pytest.mark.promise("Unfinished work of a killed client is repeated from the same state")
 @pytest.mark.promise("A failed training continues in its round, with the strategy's and the clients' state")
 @pytest.mark.parametrize(
-    "protection", [PLAIN, FILTERED, MASKED, PRIVATE], ids=["plain", "release", "masks", "private"]
+    "protection",
+    [PLAIN, FILTERED, MASKED, PRIVATE, pytest.param(MASKED_TRAINER, marks=pytest.mark.full)],
+    ids=["plain", "release", "masks", "private", "masked-trainer"],
 )
 async def test_no_event_changes_the_model_or_lifts_a_protection(
     tmp_path: Path, protection: actors.Protection
 ) -> None:
+    is_private, is_masked = protection in (PRIVATE, MASKED_TRAINER), protection in (MASKED, MASKED_TRAINER)
     async with actors.run_federation(tmp_path, protection) as (team, second_team, owners):
         north, others = owners["north"], list(owners)[1:]
         rows = {name: actors.ROWS[name] for name in owners}
@@ -87,7 +96,7 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
         earlier_noise = team.read_numbers("server-1.noise")
         team.clear("*")
         # A private dataset hides the failure of its app.
-        failure = "server-2.fails" if protection is PRIVATE else "north-3.fails"
+        failure = "server-2.fails" if is_private else "north-3.fails"
         team.signal("north-2.waits", failure, "server-3.waits", "north-5.waits")
         await team.apply(ROUNDS, protection)
 
@@ -107,7 +116,7 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
         journal = team.read_journal_arrays()
         assert len(journal) > 2 * len(owners) * first_update.nbytes
         assert (first_update[:8].tobytes() in journal) == (protection in (PLAIN, FILTERED))
-        if protection is MASKED:
+        if is_masked:
             assert_random(journal)
         team.clear(failure, "north-3.began")
         await team.retry()
@@ -144,14 +153,16 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
     if protection is PRIVATE:
         sensitivity = 2 * 0.5 / copies
         assert model["weights"].std() == pytest.approx(ROUNDS * sensitivity * np.hypot(0.4, 0.6), rel=0.02)
+    elif protection is MASKED_TRAINER:
+        assert model["weights"].std() == pytest.approx(ROUNDS * 2 * 0.5 * np.sqrt(3) / 200, rel=0.02)
     else:
         assert_model(team, [rows] * 3 + [fewer_rows] * 2)
         losses = [entry["values"]["loss"] for entry in card["metrics"]]
         assert losses == pytest.approx([1, 1 / 2, 1 / 3, 1 / 4, 1 / 5], abs=1e-4)
     assert model["unlisted"].any() == (protection is PLAIN)
     assert card["protection"] == {
-        "masks": protection is MASKED,
-        "noise_at": list(rows) if protection is PRIVATE else [],
+        "masks": is_masked,
+        "noise_at": list(rows) if is_private else [],
     }
     assert (card["training"], card["dataset"], card["round"]) == ("cardiology/risk", "cardiology", ROUNDS)
     assert card["sha256"] == team.status["model"]["sha256"]
