@@ -5,7 +5,7 @@ import contextlib
 import datetime as dt
 import itertools
 import pathlib
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from typing import Any
 
 import pytest
@@ -172,12 +172,16 @@ class Apps:
     def __init__(self) -> None:
         self.app: snapshot.App | snapshot.Problem = snapshot.App(digest="sha256:" + "9f" * 32)
         self.forgotten: list[str] = []
+        self.resolved: set[str] = set()
+        """The uids of the trainings whose app is cached."""
 
     async def resolve(self, resource: Mapping[str, Any], *, started: bool) -> snapshot.App | snapshot.Problem:
+        self.resolved.add(resource["metadata"]["uid"])
         return self.app
 
     def forget(self, uid: str) -> None:
         self.forgotten.append(uid)
+        self.resolved.discard(uid)
 
 
 class Scene:
@@ -192,6 +196,7 @@ class Scene:
         first_uid: int = 1,
         claim: str = "",
         retries: bool = False,
+        build_fetches: Callable[["Scene"], Any] = lambda scene: None,
     ) -> None:
         uids = (f"uid-{n}" for n in itertools.count(first_uid))
         self.now = START
@@ -221,6 +226,7 @@ class Scene:
             revoke=self._revoke,
             cluster_store=edge_clusters.EdgeClusters(self.store, lambda: self.now),
             now=lambda: self.now,
+            fetches=build_fetches(self),
         )
         self.controller = operator.controller
 

@@ -74,3 +74,20 @@ def test_a_share_without_hard_links_gets_a_whole_copy_after_a_crash(tmp_path: Pa
     copy = tmp_path / backups.DIRECTORY / "3"
     assert {path.stat().st_ino for path in (copy.parent, copy, *copy.rglob("*"))} <= synced
     assert again(copy) == recorded
+    assert list(copy.parent.iterdir()) == [copy]
+
+
+@pytest.mark.linux
+def test_the_earlier_copy_stays_until_the_next_is_durable(tmp_path: Path, monkeypatch) -> None:
+    write_rounds(tmp_path, 2)
+    diverge(tmp_path, 1)
+    write_rounds(tmp_path, 3)
+    copies, durable_names = tmp_path / backups.DIRECTORY, []
+
+    def note_names(descriptor: int) -> None:
+        if os.fstat(descriptor).st_ino == copies.stat().st_ino:
+            durable_names.append({path.name for path in copies.iterdir()})
+
+    system_calls.before(monkeypatch, "fsync", note_names)
+    diverge(tmp_path, 1)
+    assert {"2", "3"} in durable_names

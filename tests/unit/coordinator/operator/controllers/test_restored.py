@@ -78,6 +78,20 @@ async def test_a_running_training_keeps_its_uid_and_its_history_twice(with_statu
             assert part["metadata"]["ownerReferences"][0]["uid"] == new_uid
 
 
+async def test_the_first_list_after_a_restore_has_the_training() -> None:
+    """A list without it would delete the client's state. The watch has not reported the restored id yet."""
+    async with hub(1) as scene:
+        backup = await train(scene)
+    scene = Scene(hub_namespace=HUB, first_uid=100)
+    await scene.cluster("budapest")
+    await scene.cluster("zurich")
+    await restore(scene, backup)
+    await scene.fill_caches()
+    while not scene.edges.released:
+        await scene.controller.reconcile()
+    assert [assignment.uid for assignment in scene.edges.wanted["zurich"]] == [UID]
+
+
 async def test_a_status_that_is_restored_late_interrupts_nothing() -> None:
     async with hub(1) as scene:
         backup = await train(scene)
