@@ -3,23 +3,10 @@
 from __future__ import annotations
 
 import dataclasses
-import enum
 
 from edge_agent.policy import decision as policy
 from federation.wire import assignments
-
-
-class Reported(enum.Enum):
-    """The state that is reported to the hub. The values are those of the protobuf enum AssignmentState,
-    without the prefix.
-    """
-
-    PREPARING = "PREPARING"
-    RUNNING = "RUNNING"
-    REFUSED = "REFUSED"
-    FAILED = "FAILED"
-    STOPPED = "STOPPED"
-    WAITING = "WAITING"
+from federation.wire.assignment_states import AssignmentState
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -67,7 +54,7 @@ class Discard:
 @dataclasses.dataclass(frozen=True, slots=True)
 class Report:
     uid: str
-    state: Reported
+    state: AssignmentState
     reason: str
     message: str
     log_tail: tuple[str, ...] = ()

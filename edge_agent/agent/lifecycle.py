@@ -40,6 +40,7 @@ from federation.api import reasons
 from federation.system import backoff
 from federation.wire import assignments
 from federation.wire.assignment_fields import OnChange
+from federation.wire.assignment_states import AssignmentState
 
 Assignment = assignments.Checked
 
@@ -559,10 +560,10 @@ class AssignmentStateMachine:
             self._report_decision(entry)
         elif target is State.READY and not entry.assignment.aggregator_address:
             waits = "until the training resumes" if entry.assignment.on_hold else "for the aggregator"
-            self._report(entry, instructions.Reported.PREPARING, "", f"prepared; waits {waits}")
+            self._report(entry, AssignmentState.PREPARING, "", f"prepared; waits {waits}")
         elif target is State.PREPARING and not entry.is_prepared:
             self._report(
-                entry, instructions.Reported.PREPARING, "", "fetching the app and the client's certificate"
+                entry, AssignmentState.PREPARING, "", "fetching the app and the client's certificate"
             )
         elif target is State.GONE:
             self._send(entry, _build_withdrawn_report(uid))
@@ -600,13 +601,13 @@ class AssignmentStateMachine:
             entry.stage = _Preparing(entry.stage.retries + 1, now + delay)
             self._report(
                 entry,
-                instructions.Reported.PREPARING,
+                AssignmentState.PREPARING,
                 event.reason,
                 f"{event.message}; trying again in {delay:g} s",
             )
             return
         self._move(entry, Trigger.NOT_PREPARED)
-        self._report(entry, instructions.Reported.FAILED, event.reason, event.message)
+        self._report(entry, AssignmentState.FAILED, event.reason, event.message)
 
     def _start(self, now: float, entry: _Entry, allowed: policy.Allowed) -> None:
         phase = _Phase.STARTING if entry.assignment.packages is None else _Phase.FETCHING_PACKAGES
@@ -614,7 +615,7 @@ class AssignmentStateMachine:
         entry.history.runs_copies = allowed.privacy is not None
         entry.history.setup = setups.describe_client(entry.assignment, allowed)
         self._instructions.append(instructions.StartClient(entry.assignment.uid, entry.assignment, allowed))
-        self._report(entry, instructions.Reported.PREPARING, "", "the client is being started")
+        self._report(entry, AssignmentState.PREPARING, "", "the client is being started")
 
     def _on_client_progress(
         self,
@@ -624,22 +625,22 @@ class AssignmentStateMachine:
         event: events.ClientStarted | events.ClientWaiting | events.ClientPreparing | events.PackagesReady,
     ) -> None:
         if isinstance(event, events.ClientPreparing):
-            self._report(entry, instructions.Reported.PREPARING, event.reason, event.message)
+            self._report(entry, AssignmentState.PREPARING, event.reason, event.message)
             return
         if isinstance(event, events.PackagesReady):
             client.phase = _Phase.STARTING
-            self._report(entry, instructions.Reported.PREPARING, "", "the client is being started")
+            self._report(entry, AssignmentState.PREPARING, "", "the client is being started")
             return
         if isinstance(event, events.ClientWaiting):
             if event.reason == reasons.ClusterReason.WAITING_FOR_QUOTA:
                 client.phase = _Phase.WAITING_FOR_QUOTA
             elif client.phase is not _Phase.FETCHING_PACKAGES:
                 client.phase = _Phase.STARTING
-            self._report(entry, instructions.Reported.WAITING, event.reason, event.message)
+            self._report(entry, AssignmentState.WAITING, event.reason, event.message)
             return
         client.started_at, client.phase = now, _Phase.STARTED
         entry.history.has_run, entry.history.ended_by_itself = True, False
-        self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
+        self._report(entry, AssignmentState.RUNNING, "", "the client is running")
 
     def _on_gate_hold(self, entry: _Entry, event: events.GateHolds) -> None:
         """Report the gate's hold in place of "running". Any other report says more, and stays."""
@@ -647,11 +648,11 @@ class AssignmentStateMachine:
         if not isinstance(entry.stage, _Running) or entry.reported is None:
             return
         shows_hold = entry.reported is entry.stage.reported_hold
-        if event.reason and (shows_hold or entry.reported.state is instructions.Reported.RUNNING):
+        if event.reason and (shows_hold or entry.reported.state is AssignmentState.RUNNING):
             self._report(entry, _choose_held_state(event), event.reason, event.message)
             entry.stage.reported_hold = entry.reported
         elif shows_hold:
-            self._report(entry, instructions.Reported.RUNNING, "", "the client is running")
+            self._report(entry, AssignmentState.RUNNING, "", "the client is running")
 
     def _on_client_exited(self, now: float, entry: _Entry, event: events.ClientExited) -> None:
         client, history = entry.stage, entry.history
@@ -667,7 +668,7 @@ class AssignmentStateMachine:
             self._move(entry, Trigger.CLIENT_ENDED, ended)
             self._report(
                 entry,
-                instructions.Reported.STOPPED,
+                AssignmentState.STOPPED,
                 reasons.ClusterReason.TRAINING_ENDED,
                 "the client ended as its aggregator asked",
             )
@@ -682,7 +683,7 @@ class AssignmentStateMachine:
             self._move(entry, Trigger.RESTARTS_EXCEEDED)
             self._report(
                 entry,
-                instructions.Reported.FAILED,
+                AssignmentState.FAILED,
                 event.reason,
                 _describe_failure(event.detail, entry.assignment, sends_output=sends_output),
                 log_tail,
@@ -697,12 +698,12 @@ class AssignmentStateMachine:
             restart_note = f"restart {history.restarts} of {most}"
         self._move(entry, Trigger.CLIENT_FAILED, _Restarting(now + delay))
         message = _append_next_step(event.detail, f"{restart_note} in {delay:g} s")
-        self._report(entry, instructions.Reported.PREPARING, event.reason, message, log_tail)
+        self._report(entry, AssignmentState.PREPARING, event.reason, message, log_tail)
 
     def _report(
         self,
         entry: _Entry,
-        state: instructions.Reported,
+        state: AssignmentState,
         reason: str,
         message: str,
         log_tail: tuple[str, ...] = (),
@@ -727,43 +728,39 @@ def _build_concealing_report(entry: _Entry) -> instructions.Report | None:
         return _build_decision_report(entry)
     if entry.assignment.on_hold:
         return instructions.Report(
-            uid, instructions.Reported.PREPARING, "", "prepared; waits until the training resumes"
+            uid, AssignmentState.PREPARING, "", "prepared; waits until the training resumes"
         )
     if entry.shows_quota_wait:
         message = "it waits for quota, and starts again when the edge's Kueue admits it"
         return instructions.Report(
-            uid, instructions.Reported.WAITING, str(reasons.ClusterReason.WAITING_FOR_QUOTA), message
+            uid, AssignmentState.WAITING, str(reasons.ClusterReason.WAITING_FOR_QUOTA), message
         )
     if entry.hold is not None and entry.hold.reason:
         return instructions.Report(
             uid, _choose_held_state(entry.hold), str(entry.hold.reason), entry.hold.message
         )
-    return instructions.Report(uid, instructions.Reported.RUNNING, "", "the gate answers for the client")
+    return instructions.Report(uid, AssignmentState.RUNNING, "", "the gate answers for the client")
 
 
-def _choose_held_state(hold: events.GateHolds) -> instructions.Reported:
+def _choose_held_state(hold: events.GateHolds) -> AssignmentState:
     # A hub starts no aggregator for edges that wait, and this edge may lack nothing but the aggregator.
     if hold.reason == reasons.ClusterReason.AGGREGATOR_UNREACHABLE:
-        return instructions.Reported.RUNNING
-    return instructions.Reported.WAITING
+        return AssignmentState.RUNNING
+    return AssignmentState.WAITING
 
 
 def _build_decision_report(entry: _Entry) -> instructions.Report | None:
     decision = entry.decision
     if decision is None or isinstance(decision, policy.Allowed):
         return None
-    state = (
-        instructions.Reported.REFUSED
-        if isinstance(decision, policy.Refused)
-        else instructions.Reported.WAITING
-    )
+    state = AssignmentState.REFUSED if isinstance(decision, policy.Refused) else AssignmentState.WAITING
     return instructions.Report(entry.assignment.uid, state, str(decision.reason), decision.message)
 
 
 def _build_withdrawn_report(uid: str) -> instructions.Report:
     reason = str(reasons.ClusterReason.TRAINING_ENDED)
     return instructions.Report(
-        uid, instructions.Reported.STOPPED, reason, "the hub no longer requests this training"
+        uid, AssignmentState.STOPPED, reason, "the hub no longer requests this training"
     )
 
 

@@ -24,6 +24,7 @@ from coordinator.operator.trainings import aggregator_workloads
 from federation.kube import events, memory
 from federation.runtime import interface as runtimes
 from federation.telemetry import logs
+from federation.wire.assignment_states import AssignmentState
 from tests.bench import parts
 from tests.fakes.runtime import FakeRuntime
 
@@ -122,7 +123,7 @@ class PlanningHub:
         for number in range(size.clusters):
             name = f"edge-{number:04}"
             for assignment in self._agents.assigned(name):
-                self._agents.report(name, assignment.uid, snapshot.Report(snapshot.AssignmentState.RUNNING))
+                self._agents.report(name, assignment.uid, snapshot.Report(AssignmentState.RUNNING))
         await self._settle()
         for number in range(size.trainings):
             entry = self._aggregators.find("bench", f"training-{number:03}")

@@ -26,6 +26,7 @@ from coordinator.operator.planning import (
 from federation.api import reasons
 from federation.api import training as training_api
 from federation.wire import assignments
+from federation.wire.assignment_states import AssignmentState
 
 Reason = reasons.TrainingReason
 
@@ -371,7 +372,7 @@ def _build_roster_member(
     if not membership.expected or membership.state is selection.State.WAITING:
         return RosterMember(membership.cluster, membership.expected, membership.reason, membership.message)
     # Use the edge's own report, even if the aggregator has lost an earlier client of the cluster.
-    if report is not None and report.state == snapshot.AssignmentState.PREPARING:
+    if report is not None and report.state == AssignmentState.PREPARING:
         return RosterMember(
             membership.cluster,
             expected=True,

@@ -14,11 +14,11 @@ from coordinator.operator.planning import retries, snapshot
 from federation.api import meta, reasons
 from federation.api import training as training_api
 from federation.api.cluster import Acceptance
+from federation.wire.assignment_states import AssignmentState
 from federation.wire.capabilities import Capability
 
 State = reasons.ClusterState
 Reason = reasons.ClusterReason
-AssignmentState = snapshot.AssignmentState
 
 AGREED = frozenset({AssignmentState.PREPARING, AssignmentState.RUNNING})
 """The states that an edge reports after its policy has allowed the training."""

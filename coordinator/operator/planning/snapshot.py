@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import dataclasses
 import datetime as dt
-import enum
 import functools
 import json
 from collections.abc import Collection, Mapping
@@ -21,6 +20,7 @@ from federation.api import cluster as cluster_api
 from federation.api import training as training_api
 from federation.models import training_status
 from federation.wire import assignments
+from federation.wire.assignment_states import AssignmentState
 from federation.wire.capabilities import Capability
 
 HEARTBEAT_WRITE_SECONDS = 30.0
@@ -228,18 +228,6 @@ class Cluster:
     last_heard_at: float | None = None
     was_evicted: bool = False
     joined_at: float = 0.0
-
-
-class AssignmentState(enum.StrEnum):
-    """The states that an edge reports; see the enum of this name in hanse.proto."""
-
-    UNSPECIFIED = "UNSPECIFIED"
-    PREPARING = "PREPARING"
-    RUNNING = "RUNNING"
-    REFUSED = "REFUSED"
-    FAILED = "FAILED"
-    STOPPED = "STOPPED"
-    WAITING = "WAITING"
 
 
 @dataclasses.dataclass(frozen=True)

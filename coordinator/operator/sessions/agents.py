@@ -36,6 +36,7 @@ from federation.trust import identity as identities
 from federation.wire import assignments, capabilities, denials, offered, protocol, served_models
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
+from federation.wire.assignment_states import AssignmentState
 from federation.wire.capabilities import Capability
 
 _log = logs.get_logger(__name__)
@@ -537,8 +538,8 @@ def _to_wire(assigned: Sequence[assignments.Assignment], settings: AssignmentSet
 def _report(status: pb.AssignmentStatus) -> snapshot.Report:
     try:
         name = pb.AssignmentState.Name(status.state).removeprefix("ASSIGNMENT_STATE_")
-        state = snapshot.AssignmentState(name)
+        state = AssignmentState(name)
     except ValueError:  # a state of a newer agent
-        state = snapshot.AssignmentState.UNSPECIFIED
+        state = AssignmentState.UNSPECIFIED
     reason, message = untrusted_text.word(status.reason), untrusted_text.text(status.message)
     return snapshot.Report(state, reason, message, untrusted_text.lines(status.log_tail))

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import strategies as st
 
 from edge_agent.agent import events, instructions, lifecycle
-from edge_agent.agent.instructions import Reported
 from edge_agent.agent.lifecycle import State, Trigger
 from edge_agent.policy import decision as policy
 from federation.api import reasons
 from federation.api.release import Release
 from federation.wire import assignments
+from federation.wire.assignment_states import AssignmentState
 
 UID = "u1"
 DIGEST = "sha256:" + "9f" * 32
@@ -197,7 +197,7 @@ def test_a_dying_client_is_restarted_with_backoff_and_then_failed() -> None:
     assert kinds(first) == ["PREPARING ClientExited"]
     assert first[0] == instructions.Report(
         UID,
-        Reported.PREPARING,
+        AssignmentState.PREPARING,
         "ClientExited",
         "the client exited with 1; restart 1 of 2 in 1 s",
         ("Traceback", "boom"),
@@ -212,7 +212,7 @@ def test_a_dying_client_is_restarted_with_backoff_and_then_failed() -> None:
     assert last == [
         instructions.Report(
             UID,
-            Reported.FAILED,
+            AssignmentState.FAILED,
             "ClientExited",
             "the client exited with 1 after 2 restarts; see the end of its log and correct the app",
             ("Traceback", "boom"),
@@ -473,7 +473,9 @@ def test_the_hub_hears_what_the_client_waits_for() -> None:
     unschedulable = reasons.ClusterReason.UNSCHEDULABLE
     waiting = events.ClientWaiting(UID, unschedulable, "no node has 64 cores; ask for less")
     assert table.handle(1, waiting) == [
-        instructions.Report(UID, Reported.WAITING, "Unschedulable", "no node has 64 cores; ask for less")
+        instructions.Report(
+            UID, AssignmentState.WAITING, "Unschedulable", "no node has 64 cores; ask for less"
+        )
     ]
     assert table.handle(2, waiting) == []
     assert kinds(table.handle(3, events.ClientStarted(UID))) == ["RUNNING"]

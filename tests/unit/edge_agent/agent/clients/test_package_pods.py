@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.agent import events, instructions, lifecycle
+from edge_agent.agent import events, lifecycle
 from edge_agent.agent.clients import client_workloads, environment_mounts, package_pods
 from edge_agent.agent.platforms import backends, kubernetes_backend
 from edge_agent.policy import decision
@@ -16,6 +16,7 @@ from federation.api import app_packages, reasons
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.runtime import interface, pods
+from federation.wire.assignment_states import AssignmentState
 from tests.fakes import client_pods, wheels
 from tests.process import federations
 
@@ -90,7 +91,7 @@ def test_the_gate_does_not_answer_for_a_client_whose_packages_are_on_their_way()
     (report,) = table.handle(
         2, events.ClientPreparing(uid, reasons.ClusterReason.FETCHING_PACKAGES, "1 of 2")
     )
-    assert (report.state, report.message) == (instructions.Reported.PREPARING, "1 of 2")
+    assert (report.state, report.message) == (AssignmentState.PREPARING, "1 of 2")
     assert not table.appears_running(uid)
     table.handle(3, events.PackagesReady(uid))
     assert table.appears_running(uid)
