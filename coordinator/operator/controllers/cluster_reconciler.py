@@ -80,9 +80,8 @@ class ClusterReconciler:
     def _apply_change(self, name: str, spec: Mapping[str, Any]) -> None:
         cluster = self._clusters.views.get(name)  # None if it was deleted
         self._slots.configure(name, spec)
-        self._notifier.notify_cluster(name)  # for the trainings that its old labels matched
         self._clusters.selectors.set_labels(name, None if cluster is None else cluster.selectable_labels)
-        self._notifier.notify_cluster(name)  # for those that its new labels match
+        self._notifier.notify_cluster(name)  # a training that its old labels matched has it in its plan
         is_expelled = cluster is not None and cluster.acceptance == cluster_api.Acceptance.EXPELLED
         self._revoker.on_cluster_changed(name, is_expelled=is_expelled)
 
