@@ -72,7 +72,9 @@ def simulate(place: Path, client_app: str, edges: int = 1, **fields: Any) -> run
         "client": {"processes": 2},
     }
     files = federations.SimulationFiles(federations.honest(edges), spec | fields, SERVER_APP, client_app)
-    return running.simulate(place, files.write(place / "scenario"), "--keep", place / "kept")
+    return running.simulate(
+        place, files.write(place / "scenario"), "--keep", place / "kept", module="hanse.cli.main"
+    )
 
 
 def read_model(path: Path) -> dict[str, bytes]:
@@ -102,6 +104,11 @@ def test_secure_aggregation_with_a_new_group_on_a_fixed_port_in_each_round(tmp_p
     )
     app = app.replace("    return model.", "    dist.destroy_process_group()\n    return model.")
     run = simulate(tmp_path, app + ROWS, edges=3, privacy={"secureAggregation": "Required"})
+    assert run.process.returncode == 0, run.diagnostics()
+
+
+def test_an_app_may_join_its_group_at_its_import(tmp_path: Path) -> None:
+    run = simulate(tmp_path, EXAMPLE + ROWS + "dist.init_process_group('gloo')")
     assert run.process.returncode == 0, run.diagnostics()
 
 
