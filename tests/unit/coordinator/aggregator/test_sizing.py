@@ -75,8 +75,9 @@ def test_7b_parameters_fit_by_the_settings_of_the_manual() -> None:
     [
         ({}, True),
         ({"limit": 3 * MB}, False),  # float16 fits
-        ({"limit": 3 * MB // 2}, True),
-        ({"limit": 3 * MB // 2, "strategy": object()}, False),  # int8 fits
+        ({"limit": 3 * MB // 2}, False),  # int8 fits
+        ({"limit": 3 * MB // 2, "arrays": 2}, False),  # two equal arrays of int8 fit
+        ({"strategy": object()}, False),  # it may read sparse replies
         ({"structure": "Any"}, False),
         ({"type": "train.adapter"}, False),
         ({"is_whole_round": False}, False),
@@ -94,9 +95,10 @@ def test_a_round_that_may_succeed_gets_only_a_warning(
         }
     )
     header = pb.MessageHeader(message_type=case.get("type", "train"))
-    header.records.add(name="arrays").arrays.entries.add(
-        name="0", dtype="float32", shape=[MB], length_bytes=4 * MB, serialization=npy.SERIALIZATION
-    )
+    entries = header.records.add(name="arrays").arrays.entries
+    for name in map(str, range(case.get("arrays", 1))):
+        entry = entries.add(name=name, digest=name.encode(), dtype="float32", shape=[MB], length_bytes=4 * MB)
+        entry.serialization = npy.SERIALIZATION
     model, progress = ArrayRecord([np.zeros(MB, np.float32)]), progress_collector.Collector()
     with contextlib.closing(database.Journal(tmp_path, {})) as journal:
         sizes = monitor.SizeMonitor(spec, journal, progress)
