@@ -21,14 +21,17 @@ class Lab(abc.ABC):
         self._state = state.State(name, directory)
         self.name = name
 
-    def check(self, plan: interface.LabSpec) -> None:
-        """Refuse what `up` would refuse at once. It creates nothing. Raises: LabError."""
+    def check(self, plan: interface.LabSpec) -> list[str]:
+        """Refuse what `up` would refuse at once, and return its warnings. It creates nothing.
+
+        Raises: LabError.
+        """
         if problem := self.missing():
             raise interface.LabError(problem)
         is_new = self._state.check(plan, self.provider) is not interface.Phase.UP
         if is_new:
             self._check_version(plan)
-        self._check_machine(plan, is_new=is_new)
+        return self._check_machine(plan, is_new=is_new)
 
     def up(self, plan: interface.LabSpec, progress: interface.Progress) -> None:
         """Create the lab, or its missing parts, and wait until every node is ready.
@@ -39,7 +42,8 @@ class Lab(abc.ABC):
             raise interface.LabError(problem)
         with self._state.locked():
             phase = self._state.check(plan, self.provider)
-            self._check_machine(plan, is_new=phase is not interface.Phase.UP)
+            for warning in self._check_machine(plan, is_new=phase is not interface.Phase.UP):
+                progress("warning", warning)
             self._up(plan, phase, progress)
 
     def down(self, progress: interface.Progress) -> bool:
@@ -96,8 +100,8 @@ class Lab(abc.ABC):
         """
 
     @abc.abstractmethod
-    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
-        """Raise LabError with the remedy if the machine's limits or cgroups would stop these clusters."""
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> list[str]:
+        """Return a warning for each estimated lack of the machine. Raise LabError for a certain one."""
 
     @abc.abstractmethod
     def cut(self, edge: str) -> None:

@@ -78,14 +78,16 @@ class Bare(base.Lab):
         except ValueError as error:
             raise interface.LabError(str(error)) from error
 
-    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> list[str]:
         system.check_cgroups()
         lab = layout.Layout(plan, self._state.directory)
         starting = sum(node.Node(lab, cluster).first_process() is None for cluster in lab.clusters)
         per_node = system.count_inotify_per_node()
         room = system.inotify_room(per_node * starting)
-        if problem := too_few_instances(room, starting, system.inotify_limit(), per_node):
+        problem = too_few_instances(room, starting, system.inotify_limit(), per_node)
+        if room < system.INOTIFY_PER_NODE * starting:  # the instances of containers are an estimate
             raise interface.LabError(problem)
+        return [problem] if problem else []
 
     def _up(
         self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress

@@ -146,15 +146,16 @@ class Kind(base.Lab):
         if not plan.node_image:
             commands.node_image(plan.kubernetes)
 
-    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> None:
+    def _check_machine(self, plan: interface.LabSpec, *, is_new: bool) -> list[str]:
         node_image = plan.node_image if is_new else plan.node_image or self._plan.node_image
         findings = requirements.check(
             inspect_engine(), len(plan.clusters), has_stock_image=not node_image, is_new=is_new
         )
-        if lines := [
-            f"{finding.name}: {finding.text}; {finding.remedy}" for finding in findings if finding.remedy
-        ]:
+        lacks = [finding for finding in findings if finding.remedy]
+        lines = [f"{lack.name}: {lack.text}; {lack.remedy}" for lack in lacks]
+        if any(lack.is_certain for lack in lacks):
             raise interface.LabError("\n  ".join(["this machine cannot run the lab yet:", *lines]))
+        return lines
 
     def _up(
         self, plan: interface.LabSpec, phase: interface.Phase | None, progress: interface.Progress

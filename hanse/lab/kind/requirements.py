@@ -40,11 +40,12 @@ class Engine:
 
 @dataclasses.dataclass(frozen=True)
 class Finding:
-    """remedy: empty if the requirement is met."""
+    """remedy: empty if the requirement is met. is_certain: it rests on no estimate."""
 
     name: str
     text: str
     remedy: str = ""
+    is_certain: bool = False
 
 
 def read_engine(docker_info: str) -> Engine:
@@ -98,9 +99,8 @@ def _check_cgroups(engine: Engine) -> Finding:
     )
     if engine.inotify_limit is None:
         remedy = "update Docker's virtual machine, for Docker Desktop with `docker desktop update`"
-    return Finding(
-        "cgroups", "Docker uses cgroup v1, on which the kubelet of kind's image does not start", remedy
-    )
+    text = "Docker uses cgroup v1, on which the kubelet of kind's image does not start"
+    return Finding("cgroups", text, remedy, is_certain=True)
 
 
 def _check_memory(engine: Engine, clusters: int) -> Finding:

@@ -88,7 +88,8 @@ class Simulation:
             # Clusters take minutes, so all that can refuse comes first, the quickest at the top.
             minor = self._options.kubernetes or choose.kubernetes(lab.provider)
             lab_plan = labs.LabSpec(LAB, self._edges, minor, self._options.node_image)
-            lab.check(lab_plan)
+            for warning in lab.check(lab_plan):
+                self._view.note(f"warning: {warning}")
             objects.hub(self._plan)
             built = await _run_uncancelled(self._images)
             await self._bring_up(lab, lab_plan)

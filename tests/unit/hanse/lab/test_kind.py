@@ -632,3 +632,13 @@ def test_each_lack_of_the_machine_is_named_before_anything_is_built(
     monkeypatch.setattr(requirements, "DISK_GIB_OF_IMAGES", 0)
     with_own_image = ["lab", "up", "--edges", "1", "--node-image", "for-cgroup-v1"]
     assert CliRunner().invoke(root.app, with_own_image, env=variables).exit_code == 0
+
+
+def test_an_estimated_lack_only_warns(world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "limit").write_text("128")
+    monkeypatch.setattr(requirements, "INOTIFY_LIMIT", tmp_path / "limit")
+    world.describe_engine(KernelVersion=platform.release(), MemTotal=3 * 2**30)
+    variables = {"XDG_CACHE_HOME": str(tmp_path), "XDG_STATE_HOME": str(tmp_path)}
+    result = CliRunner().invoke(root.app, ["lab", "up", "--edges", "2"], env=variables)
+    assert result.exit_code == 0, result.output
+    assert "max_user_instances=512" in result.output and "memory" in result.output
