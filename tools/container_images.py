@@ -51,8 +51,6 @@ def main(arguments: Sequence[str] | None = None) -> None:
     )
     parser.add_argument("--platform", default="", help="such as linux/amd64 (default: this machine's)")
     options = parser.parse_args(arguments)
-    if options.platform and not all(entry.startswith("linux/") for entry in options.platform.split(",")):
-        parser.error("--platform: want linux/ARCHITECTURE, such as linux/amd64")
     engine, host = find_engine(), options.registry.partition("/")[0]
     names = {target: f"{options.registry}/{target}:{VERSION}" for target in options.targets}
     for target, name in names.items():
@@ -61,7 +59,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
         for_nodes = ["--platform", options.platform] if options.platform else []
         run([engine, *building, *for_nodes, context], "the lines above have the reason")
     platforms = options.platform or read_platform(engine, names[options.targets[0]])
-    tag = image_tags.compute(entry.split("/")[1] for entry in platforms.split(","))
+    tag = image_tags.compute(entry.removeprefix("linux/").partition("/")[0] for entry in platforms.split(","))
     for target, name in names.items():
         unique_name = f"{options.registry}/{target}:{tag}"
         run([engine, "tag", name, unique_name], "the lines above have the reason")

@@ -19,12 +19,15 @@ from hanse.installed import bundled
 
 RECORDS = bundled.ROOT / "build" / "pushed-images"
 
+_ALIASES = {"x86_64": "amd64", "aarch64": "arm64"}
+"""Docker accepts both names, and nodes have the second."""
 _ANY_TAG = re.compile(r"\w[\w.-]{0,127}", re.ASCII)
 _BUILD_TAG = re.compile(r"(?P<version>.+)-(?P<source>[0-9a-f]{12})-(?P<architectures>[a-z0-9.]+)")
 
 
 def compute(architectures: Iterable[str]) -> str:
-    return f"{VERSION}-{_hash_source()}-{'.'.join(sorted(set(architectures)))}"
+    names = {_ALIASES.get(name, name) for name in architectures}
+    return f"{VERSION}-{_hash_source()}-{'.'.join(sorted(names))}"
 
 
 def check(tag: str) -> None:

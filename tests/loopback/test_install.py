@@ -213,7 +213,9 @@ def test_images_for_another_architecture_are_refused_and_corrected_ones_arrive(
     container_images.main(registry)
     assert "--platform linux/amd64" in install(cluster, *registry).stderr
     assert cluster.get("Namespace", NAMESPACE) is None
-    container_images.main([*registry, "--platform", "linux/amd64"])
+    for spelling in ("amd64", "linux/x86_64", "linux/amd64"):
+        container_images.main([*registry, "--platform", spelling])
+        assert image_tags.load_pushed(registry[1]).endswith("-amd64")
     install(cluster, *registry)
     image = read_image()
     assert image.endswith("-amd64") and f"push {image}" in (tmp_path / "calls").read_text()
