@@ -12,6 +12,7 @@ import dataclasses
 import functools
 import itertools
 import re
+import string
 import time
 import unicodedata
 from collections.abc import Callable, Iterator, Sequence
@@ -85,8 +86,7 @@ class Partition:
                 (name for name in reversed(self._layout.header) if name not in (self.by, self.person)), ""
             )
             self.label = self._column(scheme.label_option, scheme.label) or last
-            if scheme.dirichlet and not scheme.label:
-                self._check_guessed_label()
+            about_label = self._check_guessed_label() if scheme.dirichlet and not scheme.label else []
             self._content = files.read(path, self._layout, self._count_rows)
             if not self._content.rows:
                 raise SimulationError(f"--partition {path}: there is a header and no row")
@@ -102,7 +102,7 @@ class Partition:
         self.rows: dict[str, int] = dict(zip(names, np.bincount(self._owners).tolist(), strict=True))
         self.classes = schemes.count_classes(names, self._owners, groups, values) if scheme.dirichlet else {}
         self.notes = [f"{path.name}: {text}" for text in self._content.left_out]
-        self.notes += _about_equal_names(self._layout.header)
+        self.notes += about_label + _about_equal_names(self._layout.header)
         if scheme.by and scheme.edges is None:
             self.notes += schemes.describe_twins(self.by, values, self.rows)
         self.personal: list[str] = []
@@ -156,14 +156,20 @@ class Partition:
             "header; add a first line that names the columns"
         )
 
-    def _check_guessed_label(self) -> None:
-        """The last column is the default, but MNIST's CSV files have the label first."""
-        candidates = [name for name in self._layout.header if name.casefold() in _LABEL_NAMES]
-        if candidates and self.label not in candidates:
-            raise SimulationError(
-                f"--dirichlet: the class may be {candidates[0]} or the last column, {self.label}; choose "
-                f"one, as in --label {candidates[0]}"
-            )
+    def _check_guessed_label(self) -> list[str]:
+        """Return a note if another column than the last may be the class.
+
+        Refuse a last column that ends a numbered series, such as the pixels in MNIST's CSV files.
+        """
+        header = self._layout.header
+        candidates = [name for name in header if name.casefold() in _LABEL_NAMES]
+        if not candidates or self.label in candidates:
+            return []
+        doubt = f"--dirichlet: the class may be {candidates[0]} or the last column, {self.label}"
+        stems = [name.rstrip(string.digits) for name in header]
+        if stems.count(self.label.rstrip(string.digits)) > 1:
+            raise SimulationError(f"{doubt}; choose one, as in --label {candidates[0]}")
+        return [f"{doubt}; Hanse takes {self.label}, unless you add --label {candidates[0]}"]
 
     def _check_lengths(self) -> None:
         """Arrow reads a cell of any length, but an edge may have to read its part line by line."""

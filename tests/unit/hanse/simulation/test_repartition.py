@@ -79,7 +79,7 @@ def test_fewer_edges_name_the_parts_that_are_left_out(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("table", "words"),
     [
-        (TABLE.replace("size,kind", "label,corner"), "--label label"),
+        ("\n".join(["label,pixel1,pixel2", *(f"1,{row}" for row in ROWS)]), "--label label"),
         ("\n".join(["size,kind,corner", *(f"{row},0" for row in ROWS)]), "corner has the same value"),
         ("\n".join(f"1.5,{row}" for row in ROWS), "no header"),
         ("\n".join(f"1.5;{row}".replace(",", ";") for row in ROWS), "no header"),
@@ -90,3 +90,9 @@ def test_what_cannot_be_meant_is_refused(tmp_path: Path, table: str, words: str)
     result = create(tmp_path / "project", "--dirichlet", "0.1", table=table)
     assert result.exit_code == 2 and words in " ".join(result.output.split())
     assert not (tmp_path / "project").exists()
+
+
+def test_a_plausible_last_column_is_the_class(tmp_path: Path) -> None:
+    result = create(tmp_path / "project", "--dirichlet", "0.1", table=TABLE.replace("size,", "target,"))
+    assert result.exit_code == 0, result.output
+    assert "takes kind, unless you add --label target" in " ".join(result.output.split())
