@@ -27,14 +27,19 @@ RELAUNCH_REFUSAL: Final = (
 
 _LIGHTNING: Final = ("lightning", "pytorch_lightning", "lightning_fabric")
 _RENDEZVOUS_PORT: Final = re.compile(rb"MASTER_PORT|master[-_]port|init_process_group")
+_NEW_PROCESS: Final = re.compile(
+    rb"multiprocess|subprocess|spawn|launch|Process|joblib|os\.(fork|popen|system)"
+)
 
 
 def guard(app: shutdown.App, directory: pathlib.Path | None) -> shutdown.App:
     """Return a loaded app, wrapped if its ranks could meet those of another edge."""
     if any(name in sys.modules for name in _LIGHTNING):
         _refuse_relaunches()
-    sources = () if directory is None else filter(pathlib.Path.is_file, directory.rglob("*.py"))
-    if any(_RENDEZVOUS_PORT.search(source.read_bytes()) for source in sources):
+    paths = () if directory is None else filter(pathlib.Path.is_file, directory.rglob("*.py"))
+    code = b"\n".join(path.read_bytes() for path in paths)
+    # Many apps carry helpers for torchrun, and start no rank.
+    if _RENDEZVOUS_PORT.search(code) and _NEW_PROCESS.search(code):
         return functools.partial(_call_in_turn, app)
     return app
 

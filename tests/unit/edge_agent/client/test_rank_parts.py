@@ -69,6 +69,8 @@ def test_apps_with_their_own_rendezvous_take_turns(tmp_path: Path, monkeypatch: 
 
     assert app_launchers.guard(take_turn, tmp_path) is take_turn
     (tmp_path / "work.py").write_text('os.environ["MASTER_PORT"] = "12355"')
+    assert app_launchers.guard(take_turn, tmp_path) is take_turn
+    (tmp_path / "client.py").write_text("torch.multiprocessing.spawn(work.run, nprocs=2)")
     guarded: Any = app_launchers.guard(take_turn, tmp_path)
     with pytest.raises(BlockingIOError):
         guarded(None, None)
