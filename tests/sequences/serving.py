@@ -11,7 +11,7 @@ from edge_agent.agent.clients import client_workloads, state_claims
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import kube_objects
 from edge_agent.agent.serving import model_servers
-from federation.api import conditions, kept_models, meta, policy
+from federation.api import conditions, dataset, kept_models, meta, policy
 from federation.kube import errors, object_watch, stores
 from federation.runtime import pods
 from federation.wire import served_models
@@ -66,7 +66,8 @@ class Edge:
     task: asyncio.Task | None = None
 
     async def read_declared(self) -> owner_files.Resources:
-        return HALTED if self.is_halted else ALLOWED
+        declared = HALTED if self.is_halted else ALLOWED
+        return dataclasses.replace(declared, offers=OFFERS if self.has_dataset else ())
 
 
 def build_policy(name: str, rule: dict, annotations: dict) -> policy.EdgePolicy:
@@ -75,6 +76,10 @@ def build_policy(name: str, rule: dict, annotations: dict) -> policy.EdgePolicy:
     return policy.EdgePolicy.model_validate(manifest)
 
 
+ON_A_VOLUME = resources.resource(
+    "EdgeDataset", DATASET, "hanse", {"name": DATASET, "volume": {"hostPath": {"path": "/data"}}}
+)
+OFFERS = owner_files.resources_of([dataset.EdgeDataset.model_validate(ON_A_VOLUME)]).offers
 ALLOWED = owner_files.Resources(policies=(build_policy("all", {"serve": "Allow"}, {}),))
 HALTED = owner_files.Resources(
     policies=(*ALLOWED.policies, build_policy("halt", {"effect": "Deny"}, {policy.HALT_ANNOTATION: "true"}))

@@ -126,6 +126,14 @@ def test_a_rejected_version_is_no_edges_first_model(service: Service, hub_has_me
     assert (service.world.answering["basel"], service.world.answering["kiel"]) == ("1", "1")
 
 
+def test_an_edge_answers_only_while_it_has_the_dataset(service: Service) -> None:
+    service.begin(hub_has_metrics=True)
+    service.switch("basel", "has_dataset", 10)
+    assert "basel" not in service.world.answering
+    service.switch("basel", "has_dataset", 20)
+    assert service.world.answering["basel"] == "1"
+
+
 def test_column_and_events_show_different_versions(service: Service) -> None:
     service.begin(hub_has_metrics=True)
     assert service.status["versions"] == "1"

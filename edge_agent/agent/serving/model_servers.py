@@ -313,6 +313,10 @@ class ModelServers:
         if not isinstance(decided, decision.Allowed):
             await self._remove_pods(server)
             return served_models.Status(State.REFUSED, "", _sentence(decided.message))
+        if all(offer.name != request.dataset for offer in declared.offers):
+            await self._remove_pods(server)
+            message = f"It serves only while it offers the dataset {request.dataset}; ask its owner."
+            return served_models.Status(State.REFUSED, "", message)
         if chosen.serves != server.record.serves:
             server.record = dataclasses.replace(server.record, serves=chosen.serves)
         if server.saved:
