@@ -244,12 +244,9 @@ class Runs(list[Run]):
             listed = [run._record for run in self]
             ranking = rankings.rank(rankings.sort_by_age(listed), metric, reverse=reverse)
             rankings.note_left_out(session, ranking)
-            if len(ranking.partitions) > 1:
-                first = rankings.format_settings(next(iter(ranking.partitions))[:1])
-                raise Refused(f"these runs have several partitions; choose one, as in runs(where={first!r})")
-            if (group := ranking.best) is None:
-                seeds = " for each seed" if ranking.has_seeds else ""
-                raise Refused(f"none of these runs has completed with {metric or 'a metric'}{seeds}")
+            group = rankings.choose_group(session, ranking)
+            if group is None:
+                raise Refused(f"none of these runs has completed with {metric or 'a metric'}")
             if not reverse:
                 selection.note_direction(session, listed, ranking.metric, "pass reverse=True")
             choose = max if ranking.is_maximised else min

@@ -160,6 +160,26 @@ def rank(records: Sequence[Record], metric: str = "", *, reverse: bool = False) 
     return Ranking(metric, direction, is_maximised, partitions, incomparable)
 
 
+def choose_group(session: Session, ranking: Ranking) -> Group | None:
+    """Return the best group that has a result, and note what limits that choice.
+
+    Of several partitions, the one that was begun last counts.
+    """
+    for partition, groups in reversed(list(ranking.partitions.items())):
+        best = groups[0]
+        if not best.values:
+            continue
+        if len(ranking.partitions) > 1:
+            session.note(
+                f"only the runs with {tables.plain(format_settings(partition))} are ranked, because the "
+                "others have other data; choose those with runs(where=...)"
+            )
+        if not best.is_complete:
+            session.note(f"the best settings have a result for only {len(best.values)} of {best.seeds} seeds")
+        return best
+    return None
+
+
 def sort_listed(session: Session, records: Sequence[Record], column: str) -> list[Record]:
     """Return runs that `selection.select` has sorted. If that was by a metric, incomparable ones go last."""
     metrics = {name.casefold() for record in records for name in record.metrics}

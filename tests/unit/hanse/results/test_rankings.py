@@ -6,6 +6,7 @@ import pytest
 
 from federation.models.runs import Record
 from federation.models.training_view import Training
+from hanse.api.results import Run, Runs
 from hanse.results import rankings
 from hanse.simulation import sweep_files
 
@@ -49,6 +50,17 @@ def test_settings_with_which_a_seed_fails_come_last() -> None:
         ["fragile", "0.9900 (1 of 2)"],
         ["broken", "no result"],
     ]
+
+
+def test_python_gets_a_best_run_despite_a_failed_seed_or_other_data(capsys: pytest.CaptureFixture) -> None:
+    runs = Runs(map(Run, seeded(fragile=[0.6, None, 0.7])))
+    assert runs.best() is runs[2]
+    assert "only 2 of 3 seeds" in "".join(capsys.readouterr())
+    runs = Runs(
+        Run(run(accuracy, {}, partition={"alpha": alpha})) for accuracy, alpha in ((0.9, 9), (0.6, 1))
+    )
+    assert runs.best() is runs[1]
+    assert "only the runs with partition.alpha=1 are ranked" in "".join(capsys.readouterr())
 
 
 def test_without_a_varying_seed_each_run_stands_alone() -> None:
