@@ -35,7 +35,7 @@ from hanse.session import suggestions
 from hanse.session.errors import Error, Interrupted, Refused
 from hanse.session.session import Session
 from hanse.simulation import app_environments, local_run, sweep_settings, tracking
-from hanse.simulation.local import checkpoints, engine, fingerprints, preflight, repartition, scenario
+from hanse.simulation.local import checkpoints, engine, fingerprints, pools, preflight, repartition, scenario
 
 
 @dataclasses.dataclass
@@ -126,7 +126,11 @@ class Sweep:
                 f"--parallel {parallel}: between 1 and {sweep_settings.MAX_PARALLEL} runs can share a machine"
             )
         edges = max(len(trial.simulation.plan.edges) for trial in self.trials)
-        parallel = min(parallel or _runs_at_once(edges, operating_system.cores()), len(self.trials))
+        if parallel is None:
+            runs = (trial.simulation for trial in self.trials)
+            is_pooled = not any(engine.arrange_edges(run.plan, run.options).separate for run in runs)
+            parallel = count_parallel_runs(edges, operating_system.cores(), is_pooled=is_pooled)
+        parallel = min(parallel, len(self.trials))
         for simulation in (trial.simulation for trial in self.trials):
             simulation.options = dataclasses.replace(simulation.options, parallel_runs=parallel)
         with local_run.environment_of(self._request), scratch.directory("sweep") as directory:
@@ -194,14 +198,12 @@ class Sweep:
         self._session.note(f"{self.tag} continues: {kept} of {len(self.trials)} runs have completed")
 
     async def _run_all(self, parallel: int, display: view.View) -> None:
-        pending = [trial for trial in self.trials if trial.record is None]
-        queue = iter(pending)
+        queue = iter([trial for trial in self.trials if trial.record is None])
+        shown_notes: set[str] = set()
 
         async def work() -> None:
             while not self.is_interrupted and (trial := next(queue, None)):
-                await _run_trial(
-                    trial, self.tag, _Progress(trial.label, display, is_first=trial is pending[0])
-                )
+                await _run_trial(trial, self.tag, _Progress(trial, display, shown_notes))
                 with contextlib.suppress(*view.OUTPUT_LOST):
                     self._report(trial, display)
 
@@ -238,9 +240,12 @@ class Sweep:
 class _Progress(view.View):
     """Shows the notes of one run, and now and then the round of a long one."""
 
-    def __init__(self, label: str, display: view.View, *, is_first: bool) -> None:
-        self._is_first = is_first
-        self._label = label
+    def __init__(self, trial: Trial, display: view.View, shown_notes: set[str]) -> None:
+        """shown_notes: shared by all runs, so that each note about their processes appears once."""
+        layout = engine.arrange_edges(trial.simulation.plan, trial.simulation.options)
+        self._common_notes = {engine.NO_ISOLATION, *layout.notes()}
+        self._shown_notes = shown_notes
+        self._label = trial.label
         self._display = display
         self._shown_at = time.monotonic()
 
@@ -252,9 +257,10 @@ class _Progress(view.View):
 
     def note(self, text: str) -> None:
         with contextlib.suppress(*view.OUTPUT_LOST):
-            if text != engine.NO_ISOLATION:
+            if text not in self._common_notes:
                 self._display.note(f"{self._label}: {text}")
-            elif self._is_first:
+            elif text not in self._shown_notes:
+                self._shown_notes.add(text)
                 self._display.note(text)
 
 
@@ -295,8 +301,11 @@ async def _run_trial(trial: Trial, tag: str, display: view.View) -> None:
         )
 
 
-def _runs_at_once(edges: int, cores: int) -> int:
+def count_parallel_runs(edges: int, cores: int, *, is_pooled: bool) -> int:
     """Return enough runs to give each core a client. With two, one trains while the other starts or ends."""
+    if is_pooled and edges <= pools.MOST_UNPOOLED:
+        # With a run for each core, no core waits for a round's straggler. Larger runs need too much memory.
+        return min(cores, sweep_settings.MAX_PARALLEL)
     return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, sweep_settings.MAX_PARALLEL)
 
 

@@ -155,7 +155,7 @@ def fork_server_of(plan: scenario.Scenario, options: Options) -> contextlib.Abst
         _threads(plan, options),
         libraries,
         packages=packages if libraries else None,
-        is_batch=bool(_layout(plan, options).pools),
+        is_batch=bool(arrange_edges(plan, options).pools),
     )
 
 
@@ -169,7 +169,7 @@ def _threads(plan: scenario.Scenario, options: Options) -> dict[str, str]:
     return child_variables.threads_of_each(len(plan.edges) * options.parallel_runs)
 
 
-def _layout(plan: scenario.Scenario, options: Options) -> pools.Layout:
+def arrange_edges(plan: scenario.Scenario, options: Options) -> pools.Layout:
     return pools.arrange(
         _edges(plan, options),
         plan.training,
@@ -212,7 +212,7 @@ class Simulation:
         self._has_rounds_to_lose = asyncio.Event()
         self._recorded: checkpoints.Checkpoint | None = None
         self._threads = _threads(plan, options)
-        self._layout = _layout(plan, options)
+        self._layout = arrange_edges(plan, options)
         self._incidents = pools.Incidents(options.results / outcomes.LOGS, self._layout)
         self._further_seconds = SECONDS_PER_EDGE * max(len(self._edges) - pools.MOST_UNPOOLED, 0)
 
@@ -588,7 +588,8 @@ class Simulation:
             for sentence in self._incidents.new():
                 with contextlib.suppress(*view.OUTPUT_LOST):
                     self._view.note(sentence)
-            await asyncio.sleep(MEMORY_INTERVAL_SECONDS)
+            # Each sample visits the processes of all parallel runs.
+            await asyncio.sleep(MEMORY_INTERVAL_SECONDS * self._options.parallel_runs)
 
     # -- results ---------------------------------------------------------------------------------
 
