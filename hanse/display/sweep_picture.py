@@ -12,6 +12,8 @@ from typing import Any
 
 from federation.api import sentences
 
+_MARKERS = "os^vDPX*<>"
+"""They tell the methods apart in a print without colours."""
 _PANELS_IN_A_ROW = 3
 _NAMED_RUNS = 10
 """As many as matplotlib has colours. The curves of the other runs are grey."""
@@ -47,7 +49,7 @@ def draw_bands(path: Path, title: str, metric: str, panels: Mapping[str, Sequenc
     from matplotlib.figure import Figure  # it takes half a second
 
     labels = list(dict.fromkeys(band.label for bands in panels.values() for band in bands))
-    colours = {label: f"C{number}" for number, label in enumerate(labels[:_NAMED_RUNS])}
+    styles = {label: number for number, label in enumerate(labels[:_NAMED_RUNS])}
     columns = min(len(panels), _PANELS_IN_A_ROW)
     rows = math.ceil(len(panels) / columns)
     figure = Figure(figsize=(max(5.5 * columns, 8), 4.2 * rows), layout="constrained")
@@ -56,12 +58,12 @@ def draw_bands(path: Path, title: str, metric: str, panels: Mapping[str, Sequenc
         axes.remove()
     for axes, (partition, bands) in zip(all_axes, panels.items(), strict=False):
         for band in bands:
-            _draw_band(axes, band, colours.get(band.label))
+            _draw_band(axes, band, styles.get(band.label))
         axes.set_title(partition, parse_math=False)
         axes.set_xlabel("round")
         axes.xaxis.get_major_locator().set_params(integer=True)
         axes.grid(alpha=0.3)
-        if any(band.label in colours for band in bands):
+        if any(band.label in styles for band in bands):
             for text in axes.legend(fontsize=9).get_texts():
                 text.set_parse_math(False)
     has_bands = any(any(band.deviations) for bands in panels.values() for band in bands)
@@ -72,12 +74,15 @@ def draw_bands(path: Path, title: str, metric: str, panels: Mapping[str, Sequenc
     figure.savefig(path, dpi=150)
 
 
-def _draw_band(axes: Any, band: Band, colour: str | None) -> None:
-    if colour is None:
+def _draw_band(axes: Any, band: Band, style: int | None) -> None:
+    if style is None:
         axes.plot(band.rounds, band.means, color="lightgray", linewidth=0.8, zorder=0)
         return
     label = textwrap.fill(band.label, 48, max_lines=2, break_on_hyphens=False)
-    axes.plot(band.rounds, band.means, marker=".", color=colour, label=f"{label}: {band.result}")
+    colour, marker = f"C{style}", _MARKERS[style % len(_MARKERS)]
+    axes.plot(
+        band.rounds, band.means, marker=marker, markersize=4, color=colour, label=f"{label}: {band.result}"
+    )
     pairs = list(zip(band.means, band.deviations, strict=True))
     lower = [mean - deviation for mean, deviation in pairs]
     upper = [mean + deviation for mean, deviation in pairs]

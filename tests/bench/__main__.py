@@ -34,6 +34,7 @@ from tests.bench import (
     slow_lines,
     start,
     studies,
+    sweeps,
     tables,
     torch_packages,
 )
@@ -63,6 +64,7 @@ PARTS = (
     hospitals.PART,
     tables.PART,
     studies.PART,
+    sweeps.PART,
     many_edges.PART,
     many_edges.TORCH_PART,
     planning.PART,

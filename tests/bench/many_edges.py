@@ -6,59 +6,19 @@ Alone, in any size: `python -m tests.bench.many_edges [--torch] EDGES`.
 from __future__ import annotations
 
 import argparse
-import concurrent.futures
-import contextlib
 import dataclasses
 import datetime as dt
 import json
-import os
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
-from typing import Generic, TypeVar
 
-from federation.system import operating_system
-from tests.bench import figures, hanse, machine, parts, report, stock
+from tests.bench import figures, hanse, machine, parts, report, stock, usage
 
 DIGITS = hanse.ROOT / "simulations" / "digits-torch"
 TORCH_ROUNDS = 10
 _GIGABYTES = {100: 0.6, 1000: 1.5}
 """The limit for all processes together, by the number of edges."""
-
-Result = TypeVar("Result")
-
-
-@dataclasses.dataclass(frozen=True)
-class _Cost(Generic[Result]):
-    result: Result
-    seconds: float
-    processor_seconds: float
-    gigabytes: float
-
-    @property
-    def cells(self) -> tuple[str, ...]:
-        return f"{self.seconds:.0f} s", f"{self.processor_seconds:.0f} s", f"{self.gigabytes:.2f} GB"
-
-
-_COSTS = ("whole command", "processor time", "memory")
-
-
-def _cost_of(command: Callable[[], Result]) -> _Cost[Result]:
-    """Sample the processes that `command` starts. A page that they share counts once."""
-    ticks: dict[int, int] = {}
-    peak_bytes, began = 0, time.monotonic()
-    with concurrent.futures.ThreadPoolExecutor(1) as thread:
-        running = thread.submit(command)
-        while not concurrent.futures.wait([running], timeout=1).done:
-            memory_bytes = 0
-            for pid in operating_system.descendants(os.getpid()):
-                with contextlib.suppress(OSError):
-                    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-                    ticks[pid] = int(fields[11]) + int(fields[12])
-                    memory_bytes += machine.proportional_bytes(pid)
-            peak_bytes = max(peak_bytes, memory_bytes)
-    processor_seconds = sum(ticks.values()) / os.sysconf("SC_CLK_TCK")
-    return _Cost(running.result(), time.monotonic() - began, processor_seconds, peak_bytes / 1e9)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -67,7 +27,7 @@ class _Federation:
 
     start_seconds: float
     round_seconds: float
-    cost: _Cost[object]
+    cost: usage.Cost[object]
 
 
 def _small_model(directory: Path, edges: int, rounds: int) -> _Federation:
@@ -75,7 +35,9 @@ def _small_model(directory: Path, edges: int, rounds: int) -> _Federation:
     hanse.write_scenario(scenario, timings, clients=1, model_bytes=10_000, rounds=rounds)
     options = ("--edges", str(edges), "--pool", "--set", f"spec.clusters.minimum={edges}")
     began = time.time()
-    cost: _Cost[object] = _cost_of(lambda: hanse.simulate(scenario, directory / "run", 1200, *options))
+    cost: usage.Cost[object] = usage.measure(
+        lambda: hanse.simulate(scenario, directory / "run", 1200, *options)
+    )
     lines = [json.loads(line) for line in timings.read_text(encoding="utf-8").splitlines()]
     if [line["replies"] for line in lines] != [edges] * rounds:
         raise hanse.BenchError("not all edges have replied in each round")
@@ -107,7 +69,7 @@ def _measure(run: parts.Run, *sizes: int) -> None:
             current[edges] = _small_model(directory, edges, rounds)
     _judge(run, current)
     run.table(
-        ("edges, 10 kB model, no gates", "to the first round", "a round", *_COSTS),
+        ("edges, 10 kB model, no gates", "to the first round", "a round", *usage.COLUMNS),
         (
             (
                 f"{edges:,}",
@@ -124,11 +86,11 @@ def _measure_torch(run: parts.Run, edges: int = 0) -> None:
     edges, rounds = edges or (4 if run.quick else 200), 2 if run.quick else TORCH_ROUNDS
     options = ["--edges", str(edges), "--pool", "--set", f"spec.clusters.minimum={edges}"]
     options += ["--set", f"spec.app.runConfig.num-server-rounds={rounds}"]
-    costs: dict[str, _Cost[object]] = {}
+    costs: dict[str, usage.Cost[object]] = {}
     with run.step("Hanse") as directory:
-        costs["Hanse"] = _cost_of(lambda: hanse.simulate(DIGITS, directory, 900, *options))
+        costs["Hanse"] = usage.measure(lambda: hanse.simulate(DIGITS, directory, 900, *options))
     with run.step("Flower's own simulation (Ray)") as directory:
-        costs["Flower's own simulation (Ray), a worker for each core"] = _cost_of(
+        costs["Flower's own simulation (Ray), a worker for each core"] = usage.measure(
             lambda: stock.simulation(
                 directory, DIGITS, nodes=edges, rounds=rounds, cores_each=1, timeout_seconds=900
             )
@@ -137,7 +99,8 @@ def _measure_torch(run: parts.Run, edges: int = 0) -> None:
     ratio = seconds[0] / seconds[1] if len(seconds) == 2 else None
     run.target(f"{edges} edges with torch, against Flower's simulation", 0.5, ratio, "times")
     run.table(
-        (f"{rounds} rounds of digits-torch", *_COSTS), ((name, *cost.cells) for name, cost in costs.items())
+        (f"{rounds} rounds of digits-torch", *usage.COLUMNS),
+        ((name, *cost.cells) for name, cost in costs.items()),
     )
 
 

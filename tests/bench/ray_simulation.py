@@ -23,8 +23,8 @@ config = json.loads(Path(sys.argv[1]).read_text(encoding="utf-8"))
 sys.path.insert(0, config["app"])
 
 APP = tomllib.loads(Path(config["app"], "pyproject.toml").read_text(encoding="utf-8"))["tool"]["flwr"]["app"]
-RUN_CONFIG = APP["config"] | {"num-server-rounds": config["rounds"]}
-FILES = sorted(Path(config["edges"]).glob("*/data/*.csv"))
+RUN_CONFIG = APP["config"] | config["run_config"] | {"num-server-rounds": config["rounds"]}
+PARTS = config["parts"]
 
 
 def component(name: str) -> Any:
@@ -34,8 +34,8 @@ def component(name: str) -> Any:
 def with_data(message: Message, context: Context) -> Message:
     """Tell the client where its data are. The engine refuses a changed run config in its own context."""
     context = Context(context.run_id, context.node_id, dict(context.node_config), context.state, RUN_CONFIG)
-    if FILES:
-        context.node_config["data"] = str(FILES[int(context.node_config["partition-id"])])
+    if PARTS:
+        context.node_config["data"] = PARTS[int(context.node_config["partition-id"])]
     reply: Message = component("clientapp")(message, context)
     return reply
 
@@ -51,6 +51,7 @@ def timed(cls: Any) -> None:
     def aggregate_evaluate(self: Any, server_round: int, replies: Any) -> Any:
         metrics = aggregate(self, server_round, replies)
         line = {
+            **(metrics or {}),
             "round": server_round,
             "seconds": time.perf_counter() - self.bench_began,
             "replies": sum(not reply.has_error() for reply in replies),

@@ -15,7 +15,7 @@ import socket
 import ssl
 import subprocess
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 
 from tests.bench import credentials, processes
@@ -85,9 +85,19 @@ def deploy(
 
 
 def simulation(
-    directory: Path, example: Path, *, nodes: int, rounds: int, timeout_seconds: float, cores_each: int = 2
+    directory: Path,
+    example: Path,
+    *,
+    nodes: int,
+    rounds: int,
+    timeout_seconds: float,
+    cores_each: int = 2,
+    run_config: Mapping[str, object] | None = None,
+    parts: Sequence[Path] = (),
 ) -> list[dict[str, float]]:
     """Run an example's app in Flower's own simulation engine, whose default is two cores for a worker.
+
+    parts: each node's data (default: the CSV files of the example's edges).
 
     Raises: BenchError, also where the engine (flwr[simulation], Ray) is not installed.
     """
@@ -99,7 +109,8 @@ def simulation(
     shutil.copytree(example / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
     config = {
         "app": str(directory / "app"),
-        "edges": str(example / "edges"),
+        "parts": list(map(str, parts or sorted(example.glob("edges/*/data/*.csv")))),
+        "run_config": dict(run_config or {}),
         "nodes": nodes,
         "cores_each": cores_each,
         "rounds": rounds,

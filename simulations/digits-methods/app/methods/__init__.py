@@ -1,0 +1,1 @@
+"""FedAvg, FedProx and SCAFFOLD with a small convolutional network."""
