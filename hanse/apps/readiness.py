@@ -63,8 +63,9 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
         packed = bundle.pack(app)
         files, lock = bundle.read(packed.data), locks.of_bundle(packed.data)
         script_checks.check(app, spec)
+        promises_privacy = (spec.get("privacy") or {}).get("differentialPrivacy") is not None
         warnings = [
-            *script_checks.notes(app, spec),
+            *script_checks.notes(app, spec, promises_privacy=promises_privacy),
             *config.about_idle_keys(app, spec["app"].get("runConfig") or {}),
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),

@@ -38,6 +38,10 @@ _NO_SHARED_SEED = (
     "the script may add privacy noise ({}), so the hub and the edges do not share a seed; if it splits the "
     "data at random, give that split its own generator with a seed"
 )
+_OLDER_EDGES = (
+    "an edge with Hanse 0.7.0 or older does not share the hub's seed; if the script splits the data at "
+    "random, give that split its own generator with a seed"
+)
 _NO_MASKS = (
     "spec.privacy.secureAggregation needs one message to all edges, and the server's script asks each edge "
     f"separately. Keep the client's script: write only `client = ...` in {app_scripts.TABLE}, "
@@ -71,8 +75,13 @@ def check(app: Path, spec: Mapping[str, Any]) -> None:
             raise errors.InvalidProject(f"{source.path} {_NO_LAUNCHER}")
 
 
-def notes(app: Path, real_spec: Mapping[str, Any] | None = None) -> list[str]:
-    """Return the sentences. real_spec: the training's, if it is for real sites. Raises: AppError, OSError."""
+def notes(
+    app: Path, real_spec: Mapping[str, Any] | None = None, *, promises_privacy: bool = False
+) -> list[str]:
+    """Return the sentences. Raises: AppError, OSError.
+
+    real_spec: the training's, if it is for real sites. promises_privacy: it has `differentialPrivacy`.
+    """
     described = config.load(app, needs_component=False)
     if not (scripts := described.scripts):
         return []
@@ -91,6 +100,10 @@ def notes(app: Path, real_spec: Mapping[str, Any] | None = None) -> list[str]:
         warnings += pitfalls.find_unseeded_generators(used)
         if noise := noise_sources.find(app / name for name in packed if name.endswith(".py")):
             warnings.append(_NO_SHARED_SEED.format(noise.place))
+        elif promises_privacy:
+            warnings.append(_NO_SHARED_SEED.format("spec.privacy.differentialPrivacy"))
+        elif real_spec is not None:
+            warnings.append(_OLDER_EDGES)
     if scripts.server:
         files.append(scripts.server.find_file(packed))
     warnings += pitfalls.find_questions(_find_used(files, project))

@@ -88,7 +88,7 @@ def notes(scenario: Scenario, *, on_clusters: bool = False) -> list[str]:
     """
     app = scenario.app_directory
     try:
-        about_app = [] if app is None else _about_app(app, scenario.training.spec.app.run_config)
+        about_app = [] if app is None else _about_app(app, scenario)
     except app_errors.AppError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
     return [
@@ -161,11 +161,13 @@ def _about_tracking(scenario: Scenario, on_clusters: bool) -> list[str]:
     return [f"spec.tracking applies to clusters; `--track {mlflow.url}` logs a simulation"]
 
 
-def _about_app(directory: Path, overrides: Mapping[str, object]) -> list[str]:
+def _about_app(directory: Path, scenario: Scenario) -> list[str]:
+    spec = scenario.training.spec
     packed = bundle.pack(directory)
     outdated = signature_files.attach({}, signature_files.of_app(directory), packed.digest)
-    about_scripts = script_checks.notes(directory)
-    idle = app_config.about_idle_keys(directory, overrides)
+    promises_privacy = spec.privacy.differential_privacy is not None
+    about_scripts = script_checks.notes(directory, promises_privacy=promises_privacy)
+    idle = app_config.about_idle_keys(directory, spec.app.run_config)
     return [note for note in (bundle.about_left_out(packed), *outdated, *about_scripts, *idle) if note]
 
 

@@ -356,6 +356,16 @@ def test_a_simulation_is_warned_if_its_copies_draw_other_numbers(tmp_path: Path,
     assert [note.partition(",")[0] for note in script_checks.notes(tmp_path / "mine/app")] == expected
 
 
+def test_a_simulation_is_warned_of_what_keeps_its_copies_from_sharing_a_seed(tmp_path: Path) -> None:
+    _, plan, _ = create(
+        tmp_path, {"main.py": "import flwr\nflwr.simulation.start_simulation(num_clients=2)\n"}
+    )
+    private = scenario.with_settings(plan, ['spec.privacy.differentialPrivacy.epsilon="3"'])
+    assert "do not share a seed" not in " ".join(preflight.notes(plan))
+    assert "do not share a seed" in " ".join(preflight.notes(private))
+    assert "Hanse 0.7.0 or older" in " ".join(script_checks.notes(tmp_path / "mine/app", {}))
+
+
 @pytest.mark.parametrize(
     ("lines", "arguments"),
     [
