@@ -13,6 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from federation.api import release_words
 from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.models import app_metrics, divergence, round_history, stored_models, training_status
@@ -119,6 +120,11 @@ class Record:
             for name, value in entry["values"].items()
             if value is not None
         }
+
+    @functools.cached_property
+    def has_noise(self) -> bool:
+        """Whether gates have added privacy noise to their clusters' metrics. False until the run ends."""
+        return bool(self.report.get("privacy")) or release_words.mentions_noise(self.message)
 
     @property
     def main_metrics(self) -> list[str]:

@@ -1,4 +1,4 @@
-"""The 95 % interval of a metric to which gates have added noise for differential privacy. Pure.
+"""The 95 % interval of a metric to which gates have added noise for differential privacy.
 
 It covers the value that the hub would have seen without that noise, and not the chance in the choice of the
 evaluation rows. Only a simulation knows the size of each gate's noise.
@@ -11,8 +11,10 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from federation.api import sentences
-from federation.models import round_history
+from federation.models import round_history, stored_models
+from federation.models.runs import Record
 
+_PHASES: Final = ("Train", "Evaluate", "ServerEvaluate")
 _Z: Final = 1.959964
 _OVERSHOOT: Final = math.sqrt(2 / math.pi)
 """A gate clips a noisy value to its range. That removes at most so many standard deviations on average."""
@@ -27,6 +29,30 @@ def describe(privacy: Mapping[str, Any], evaluation: round_history.Phase | None)
         for metric in evaluation.metrics
         if (limits := compute_limits(privacy.get("noise", {}), evaluation, metric))
     }
+
+
+def label_metric(record: Record, column: str) -> str:
+    """Return what a table of runs appends to a value; empty unless the column is a metric with noise."""
+    phase = next((name for name in _PHASES if column.startswith(f"{name}.")), record.phase)
+    if column not in record.metrics or not record.has_noise or phase == "ServerEvaluate":
+        return ""
+    limits = _read_limits(record, column.removeprefix("Evaluate.")) if phase == "Evaluate" else None
+    if limits is None:
+        return " (noisy)"
+    return f" (noisy, 95 %: {' to '.join(map(sentences.number, limits))})"
+
+
+def _read_limits(record: Record, metric: str) -> tuple[float, float] | None:
+    noise = (record.report.get("privacy") or {}).get("noise")
+    try:
+        if not noise or record.card.get("round") != record.measured_round:
+            return None
+        evaluation = record.kept_phases.get("Evaluate")
+    except (stored_models.ModelUnreadable, OSError):  # a damaged run must not hide the others
+        return None
+    if evaluation is None or metric not in evaluation.metrics:
+        return None
+    return compute_limits(noise, evaluation, metric)
 
 
 def compute_limits(

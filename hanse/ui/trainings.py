@@ -70,7 +70,8 @@ class Entry:
     @functools.cached_property
     def settings(self) -> dict[str, str]:
         configuration = self.record.report.get("configuration") or self.card.get("configuration") or {}
-        return settings.flatten(self.training.spec, configuration)
+        partition = self.record.report.get("partition")
+        return settings.flatten(self.training.spec, {**configuration, "partition": partition})
 
     @property
     def file_name(self) -> str:
@@ -102,6 +103,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
         "divergence": entry.record.diverged,
+        "hasNoise": entry.record.has_noise,
         "unevaluated": training_status.unevaluated(training.status),
         "headline": failure_report.headline_of(training.status),
         "message": failures.for_simulation(message).partition("\n")[0] or training.message,
@@ -132,6 +134,7 @@ def row(entry: Entry) -> dict[str, Any]:
     return summary(entry) | {
         "canBeBest": entry.record.can_be_best,
         "metrics": metrics,
+        "noise": _describe_noise(entry),
         "directions": directions(entry, metrics),
         "leadingMetrics": [f"{main['phase']}/{name}" for name in leading],
         "settings": entry.settings,

@@ -462,6 +462,36 @@ async def test_a_sweep_is_ranked_by_the_mean_of_comparable_seeds(tmp_path: Path,
         assert await tab.locator(".curves").evaluate("chart => chart.clientWidth") > 1000
 
 
+async def test_long_names_leave_room_for_settings_and_noise(tmp_path: Path, tab: async_api.Page) -> None:
+    for alpha in (0.1, 1):
+        run = tmp_path / f"{'a-long-name-' * 6}{alpha}"
+        histories.swept(
+            run, (0.9, alpha), **dict.fromkeys(("learning-rate", "weight-decay", "momentum"), alpha)
+        )
+        report = json.loads((run / "report.json").read_text())
+        report |= {"partition": {"alpha": alpha}, "privacy": {"budgets": []}}
+        (run / "report.json").write_text(json.dumps(report))
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        await expect(tab.locator("td .flag")).to_have_text(["noisy", "noisy"])
+        await expect(tab.locator("thead th")).to_contain_text(["weight-decay", "partition.alpha"])
+        assert await tab.locator(".scroll").evaluate("frame => frame.scrollWidth <= frame.clientWidth")
+
+
+async def test_a_running_training_says_that_its_figure_is_noisy(tmp_path: Path, tab: async_api.Page) -> None:
+    run, metrics = tmp_path / "run", {"accuracy": 0.87}
+    histories.status(run)
+    reply = round_history.Reply("Reported", notices=("NoiseAdded",))
+    phases = {
+        "Train": round_history.Phase(clusters={"zurich": reply}),
+        "Evaluate": round_history.Phase(metrics=metrics),
+    }
+    histories.append(run, [round_history.Round(1, phases=phases)])
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address(run_directories.key_of(run)))
+        await expect(tab.locator(".tile", has_text="0.870")).to_contain_text("added privacy noise")
+
+
 async def test_classes_files_and_values_under_the_cursor(tmp_path: Path, tab: async_api.Page) -> None:
     run = tmp_path / "run"
     histories.end(run, 4, kept_round=3)

@@ -12,7 +12,7 @@ import typer
 from federation.models.runs import Record
 from hanse.cli.common import groups, note_options, options, output, times
 from hanse.cli.model import models
-from hanse.display import tables
+from hanse.display import noise_intervals, tables
 from hanse.hub import histories
 from hanse.results import rankings, records, run_finder, selection
 
@@ -67,7 +67,11 @@ def show(
     columns = [] if form.is_document else _columns(matching, named, is_wide=form is output.Output.WIDE)
     now = dt.datetime.now(dt.UTC)
     rows = [
-        {tables.plain(column.upper()): selection.cell(record, column) for column in columns}
+        {
+            tables.plain(column.upper()): selection.cell(record, column)
+            + noise_intervals.label_metric(record, column)
+            for column in columns
+        }
         | {"AGE": times.age((record.training.created_at or ""), now)}
         for record in matching
     ]

@@ -9,7 +9,7 @@ import typer
 
 from federation.api.reasons import TrainingPhase
 from hanse.cli.common import output
-from hanse.display import tables
+from hanse.display import noise_intervals, tables
 from hanse.results import rankings, selection
 from hanse.session import suggestions
 from hanse.session.session import Session
@@ -59,7 +59,10 @@ def _print_tables(sweep: sweeps.Sweep) -> None:
     ended = sweep.sorted_runs
     metrics = dict.fromkeys(name for record in ended for name in record.main_metrics)
     columns = [*selection.setting_columns(ended, sweep.settings), *metrics, "state", "run"]
-    rows = [[selection.cell(record, column) for column in columns] for record in ended]
+    rows = [
+        [selection.cell(record, column) + noise_intervals.label_metric(record, column) for column in columns]
+        for record in ended
+    ]
     typer.echo(f"\n{tables.table([tables.plain(column.upper()) for column in columns], rows)}\n")
     if _has_groups(sweep.ranking):
         header, *means = sweep_files.build_table(sweep.ranking)

@@ -250,7 +250,10 @@ export class TrainingPage {
     if (!result) return tile("Result", el("p", { class: "big" }, "–"), this.training.isOver ? "No round has ended." : "No round has ended yet.");
     const why = this.training.directions[this.name]?.sentence;
     const direction = this.sign && why ? [el("p", { class: "note", title: why }, `${this.sign > 0 ? "Higher" : "Lower"} is better.`)] : [];
-    return tile(sentenceCase(words.seriesName(this.name)), el("p", { class: "big" }, words.value(result.value, this.name)), this.training.noise[this.name], ...result.sentences, ...direction);
+    // The status tells of noise only at the end, but each round has the notices of its gates.
+    const replies = Object.values(this.record?.phases?.Train?.clusters ?? {});
+    const noise = words.noise(this.training, this.name, this.training.hasNoise || replies.some(({ notices }) => notices?.includes("NoiseAdded")));
+    return tile(sentenceCase(words.seriesName(this.name)), el("p", { class: "big" }, words.value(result.value, this.name)), noise, ...result.sentences, ...direction);
   }
 
   model() {

@@ -9,6 +9,7 @@ import { state } from "./training.js";
 import * as words from "./words.js";
 
 const COMPARED_AT_ONCE = 16;
+const COUNTS = ["Round", "Clusters"];
 const FACTS = [
   { id: "Training", of: titleOf, cell: nameCell },
   { id: "Phase", of: words.phaseOf, cell: phaseCell },
@@ -75,8 +76,10 @@ export class TrainingsPage {
     this.isGrouped = !value;
     this.width = this.place.clientWidth;
     const nothing = filter.unknown.length ? `No training has a metric or setting ${filter.unknown.join(", ")}.` : "No training matches the filter.";
-    // Columns that nobody has asked for give way until the table fits, the last setting first.
-    const spare = this.visible.filter((column) => !FACTS.includes(column) && !view.isShown.has(column.id) && !inUse.includes(column.id)).slice(1);
+    // Columns that nobody has asked for give way until the table fits: first the counts that say nothing, then the last setting.
+    const unasked = this.visible.filter(({ id }) => !view.isShown.has(id) && !inUse.includes(id));
+    const isSameInAll = ({ id, of }) => COUNTS.includes(id) && shown.every((training) => training.phase === "Completed" && of(training) === of(shown[0]));
+    const spare = [...unasked.filter((column) => !FACTS.includes(column)).slice(1), ...unasked.filter(isSameInAll)];
     do {
       show(
         this.place,
@@ -153,7 +156,12 @@ export class TrainingsPage {
   }
 }
 
-const valueCell = ({ of, isMetric }, training) => (isMetric ? el("td", { class: "figure" }, words.value(of(training))) : el("td", { class: "setting" }, setting(of(training)?.replace(/^sha256:(.{7}).*/, "$1"))));
+function valueCell({ id, of, isMetric }, training) {
+  const value = of(training);
+  if (!isMetric) return el("td", { class: "setting" }, setting(value?.replace(/^sha256:(.{7}).*/, "$1")));
+  const noise = !isMissing(value) && words.noise(training, id);
+  return el("td", { class: "figure" }, words.value(value), noise && [" ", el("span", { class: "flag late", title: noise }, "noisy")]);
+}
 
 const bestFlag = () => el("span", { class: "flag best" }, "best");
 const aside = (text, title = text) => el("span", { class: "why", title }, text);
@@ -174,7 +182,7 @@ function nameCell(training, { ranks, isGrouped }) {
     notes?.note && aside(notes.note),
     notes && el("button", { class: "link", "data-do": "notes", "data-name": key }, "Edit"),
   );
-  return el("th", { scope: "row" }, line);
+  return el("th", { scope: "row" }, el("div", { class: "shrinks" }, line));
 }
 
 function phaseCell(training, { ranks }) {

@@ -108,3 +108,9 @@ export function tone(state) {
   if (["Waiting", "Interrupted", "Left", "Diverged", "NotEvaluated"].includes(state)) return "warn";
   return "idle";
 }
+
+/** What to say about the privacy noise of a series; undefined if it has none. The hub's own evaluation is exact. */
+export function noise(training, series, hasNoise = training.hasNoise) {
+  if (!hasNoise || series.startsWith("ServerEvaluate/")) return undefined;
+  return training.noise[series] ?? "Edges have added privacy noise to this figure.";
+}

@@ -7,7 +7,10 @@ import pytest
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism
 from edge_agent.policy.privacy import budget
+from federation.api import release_words
 from federation.models.round_history import Phase, Reply
+from federation.models.runs import Record
+from federation.models.training_view import Training
 from hanse.display import noise_intervals
 from hanse.simulation.local import private
 
@@ -45,3 +48,26 @@ def test_an_older_run_and_another_aggregation_get_no_interval() -> None:
     assert not noise_intervals.describe({"budgets": []}, evaluation)
     worst_edge = Phase(metrics={"accuracy": 0.5}, clusters=evaluation.clusters)
     assert not noise_intervals.describe({"noise": NOISE}, worst_edge)
+
+
+@pytest.mark.parametrize(
+    ("message", "label"),
+    [
+        (*release_words.about_notices([("NoiseAdded", "zurich")]), " (noisy)"),
+        ("At bern, the data set is private, so the change of each copy or person is clipped", " (noisy)"),
+        (*release_words.about_notices([("Clipped", "zurich")]), ""),
+    ],
+    ids=["private", "private in 0.7.0", "only clipped"],
+)
+def test_a_hub_labels_the_noisy_metrics_of_edges_but_not_its_own(message: str, label: str) -> None:
+    status = {
+        "phase": "Completed",
+        "conditions": [{"type": "Completed", "status": "True", "message": message}],
+        "metrics": [
+            {"round": 1, "phase": "Evaluate", "values": {"accuracy": "0.87"}},
+            {"round": 1, "phase": "ServerEvaluate", "values": {"accuracy": "0.78"}},
+        ],
+    }
+    record = Record(Training({"status": status}))
+    labels = {value: noise_intervals.label_metric(record, name) for name, value in record.metrics.items()}
+    assert labels == {0.87: label, 0.78: ""}

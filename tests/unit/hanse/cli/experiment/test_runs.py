@@ -108,3 +108,12 @@ def test_a_mistake_is_one_sentence_and_starts_nothing(study: None, line: str, se
     assert result.exit_code == 2
     assert sentence in result.stderr
     assert len(list(Path("hanse-runs").iterdir())) == 3
+
+
+def test_a_noisy_metric_is_listed_with_its_interval(study: None) -> None:
+    report = finished_runs.write("d", {}, {"auc": 0.6}) / "report.json"
+    noise = {"bern": {"auc": {"deviation": 0.1, "minimum": 0, "maximum": 1}}}
+    report.write_text(json.dumps(json.loads(report.read_text()) | {"privacy": {"noise": noise}}))
+    table = command("runs list").stdout
+    assert "0.600 (noisy, 95 %: 0.404 to 0.796)" in table
+    assert table.count("noisy") == 1
