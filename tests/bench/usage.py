@@ -29,7 +29,7 @@ class Cost(Generic[Result]):
         return f"{self.seconds:.0f} s", f"{self.processor_seconds:.0f} s", f"{self.gigabytes:.2f} GB"
 
 
-COLUMNS = ("whole command", "processor time", "memory")
+COLUMNS = ("whole command", "CPU time", "memory")
 
 
 def measure(command: Callable[[], Result]) -> Cost[Result]:

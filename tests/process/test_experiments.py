@@ -101,7 +101,7 @@ def test_an_interrupted_sweep_starts_no_further_run(tmp_path: Path, signals: Pat
 
 
 @pytest.mark.full
-def test_a_sweep_keeps_its_results_if_the_app_breaks_meanwhile(
+def test_a_sweep_runs_its_copy_if_the_app_breaks_meanwhile(
     tmp_path: Path, signals: Path, start: Starter
 ) -> None:
     client = federations.CLIENT_APP.replace("/tmp/let-go", str(signals / "go"))
@@ -115,8 +115,8 @@ def test_a_sweep_keeps_its_results_if_the_app_breaks_meanwhile(
     (study / "app/pyproject.toml").unlink()
     (signals / "go").touch()
 
-    assert sweep.wait() == 1, sweep.diagnostics()
-    assert [run["state"] for run in sweep.report["runs"]] == ["Completed", "Failed"]
+    assert sweep.wait() == 0, sweep.diagnostics()
+    assert [run["state"] for run in sweep.report["runs"]] == ["Completed", "Completed"]
 
 
 @pytest.mark.full
