@@ -127,9 +127,11 @@ def _check_replies(sizes: Sizes, limits: Limits) -> Iterator[Finding]:
         return
     needed_bytes = math.ceil(sizes.model_bytes / MIB) * MIB + wire_limits.DEFAULT_MESSAGE_LIMITS.header_bytes
     model, step = f"The model has {sentences.size(sizes.model_bytes)}", f"Raise {too_low} to {needed_bytes}."
-    if sizes.smallest_message_bytes > limits.message or sizes.smallest_update_bytes > limits.update:
+    # The limit of messages also holds for the sent model, but it ends no training that has worked.
+    exceeds_messages = sizes.smallest_message_bytes > limits.message
+    if (exceeds_messages and not sizes.has_finished_round) or sizes.smallest_update_bytes > limits.update:
         yield Finding(Reason.MODEL_TOO_LARGE, f"{model}, so the hub would refuse each update. {step}")
-    elif not sizes.has_finished_round:
+    elif exceeds_messages or not sizes.has_finished_round:
         yield Finding(Reason.LIMIT_TOO_LOW, f"{model}, and the hub refuses an update of that size. {step}")
 
 

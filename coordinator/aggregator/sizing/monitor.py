@@ -105,15 +105,14 @@ class SizeMonitor:
         if self._last_check is not None:
             last_round, grown_bytes = self._last_check
             round_bytes = (self._journal.grown_bytes - grown_bytes) // max(number - last_round, 1)
-        update_bytes = message_bytes = 0
+        values = 0
         is_above_limit = model_bytes > min(self._limits.message, self._limits.update)
-        # An app's own strategy may read replies in any serialization, which can have any size.
+        if is_above_limit and is_whole_round and self._replies_match_model:
+            values = min(map(_count_required_values, headers))
+        # A reply may have a narrower type than the model. An app's own strategy can also dequantize int8, or
+        # read another serialization of any size.
         has_flowers_strategy = self._strategy.__module__.startswith("flwr.")
-        if is_above_limit and is_whole_round and self._replies_match_model and has_flowers_strategy:
-            # A reply may have one byte a value. Arrays of one shape may be equal, and then travel once.
-            replies = [_list_required_shapes(header) for header in headers]
-            update_bytes = min(sum(map(math.prod, shapes)) for shapes in replies)
-            message_bytes = min(sum(map(math.prod, set(shapes))) for shapes in replies)
+        value_bytes = 2 if has_flowers_strategy else 1
         return checks.Sizes(
             model_bytes=model_bytes,
             round_bytes=round_bytes or clusters * model_bytes,
@@ -122,8 +121,8 @@ class SizeMonitor:
             round=max(number, 1),
             total_rounds=self._progress.total_rounds,
             largest_array_bytes=max(lengths, default=0),
-            smallest_update_bytes=update_bytes,
-            smallest_message_bytes=codec.PREAMBLE_BYTES + message_bytes,
+            smallest_update_bytes=values if has_flowers_strategy else 0,
+            smallest_message_bytes=codec.PREAMBLE_BYTES + value_bytes * values,
             widened_bytes=self._count_widened_bytes(model),
             client_processes=self._client_processes,
             is_fedopt=issubclass(self._strategy, _FEDOPT),
@@ -150,16 +149,17 @@ def _read_limit(limits: Mapping[str, str], name: str) -> int | None:
     return int(meta.quantity(limits[name])) if name in limits else None
 
 
-def _list_required_shapes(header: pb.MessageHeader) -> list[tuple[int, ...]]:
-    """Return the shapes of the sent arrays of floats, if a reply must have them too."""
+def _count_required_values(header: pb.MessageHeader) -> int:
+    """Return how many floats a reply must have. Equal arrays count once, because they travel once."""
     model = update_checks.find_sent_model(verification.describe(header))
     if model is None or verification.allows_any_structure(header):
-        return []
-    return [
-        tuple(entry.shape)
+        return 0
+    values = {
+        entry.digest: math.prod(entry.shape)
         for _, entry in verification.iterate_arrays(header)
         if entry.dtype.startswith("float") and entry.serialization == npy.SERIALIZATION
-    ]
+    }
+    return sum(values.values())
 
 
 def _measure_arrays(model: ArrayRecord, *dtypes: str) -> dict[str, int]:

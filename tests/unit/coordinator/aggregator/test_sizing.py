@@ -75,9 +75,12 @@ def test_7b_parameters_fit_by_the_settings_of_the_manual() -> None:
     [
         ({}, True),
         ({"limit": 3 * MB}, False),  # float16 fits
-        ({"limit": 3 * MB // 2}, False),  # int8 fits
-        ({"limit": 3 * MB // 2, "arrays": 2}, False),  # two equal arrays of int8 fit
-        ({"strategy": object()}, False),  # it may read sparse replies
+        ({"limit": 3 * MB // 2}, True),
+        ({"limit": 3 * MB // 2, "strategy": object()}, False),  # int8 fits
+        ({"round": 2}, False),
+        ({"limit": 9 * MB, "update": MB // 2}, True),
+        ({"limit": 9 * MB, "update": 3 * MB // 2}, False),  # int8 fits
+        ({"limit": 9 * MB, "update": MB // 2, "strategy": object()}, False),  # it may read sparse replies
         ({"structure": "Any"}, False),
         ({"type": "train.adapter"}, False),
         ({"is_whole_round": False}, False),
@@ -91,20 +94,23 @@ def test_a_round_that_may_succeed_gets_only_a_warning(
             "app": {"source": {"path": "app"}},
             "dataset": "samples",
             "communication": {"maximumMessageBytes": case.get("limit", MB // 2)},
-            "updateChecks": {"structure": case.get("structure", "AsSent")},
+            "updateChecks": {
+                "structure": case.get("structure", "AsSent"),
+                "maximumUpdateBytes": case.get("update", GB),
+            },
         }
     )
     header = pb.MessageHeader(message_type=case.get("type", "train"))
-    entries = header.records.add(name="arrays").arrays.entries
-    for name in map(str, range(case.get("arrays", 1))):
-        entry = entries.add(name=name, digest=name.encode(), dtype="float32", shape=[MB], length_bytes=4 * MB)
-        entry.serialization = npy.SERIALIZATION
+    header.records.add(name="arrays").arrays.entries.add(
+        name="0", dtype="float32", shape=[MB], length_bytes=4 * MB, serialization=npy.SERIALIZATION
+    )
     model, progress = ArrayRecord([np.zeros(MB, np.float32)]), progress_collector.Collector()
     with contextlib.closing(database.Journal(tmp_path, {})) as journal:
         sizes = monitor.SizeMonitor(spec, journal, progress)
         sizes.on_start(case.get("strategy", FedAvg()), model)
         refusal = sizes.check_round(
-            1, [header], model, clusters=2, is_whole_round=case.get("is_whole_round", True)
+            case.get("round", 1), [header], model, clusters=2, is_whole_round=case.get("is_whole_round", True)
         )
     assert (refusal is not None) == is_refused
-    assert ("maximumMessageBytes" in progress.report().size_warning) != is_refused
+    field = "maximumUpdateBytes" if "update" in case else "maximumMessageBytes"
+    assert (field in progress.report().size_warning) != is_refused
