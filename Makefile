@@ -200,7 +200,7 @@ dist-notes:  ## write this version's section of the changelog
 dist-wheel:  ## build the wheel and the source archive
 	$(RELEASE)
 
-dist-site:  ## build the file that installs an edge on a machine with this processor (needs micromamba)
+dist-site:  ## build the file that installs an edge on a machine with this architecture (needs micromamba)
 	$(RELEASE)
 
 dist-manifests:  ## write hub-install.yaml and edge-install.yaml
@@ -209,14 +209,14 @@ dist-manifests:  ## write hub-install.yaml and edge-install.yaml
 dist-charts:  ## pack the Helm charts
 	$(RELEASE)
 
-dist-images:  ## build the images for this machine's processor, with SBOMs (on Debian)
+dist-images:  ## build the images for this machine's architecture, with SBOMs (on Debian)
 	$(RELEASE)
 
 test-dist:  ## install the files in dist/ on kind and on a machine, and train (Debian as root)
 	@$(ENVIRONMENT) .venv base dev
 	CI=true HANSE_TEST_DIST=$(CURDIR)/dist $(PYTEST) -s $(ARGS) tests/cluster/test_dist.py
 
-push-images:  ## push the images in dist/ to REGISTRY, all processors under one tag
+push-images:  ## push the images in dist/ to REGISTRY, all architectures under one tag
 	$(RELEASE)
 
 push-charts:  ## push the charts in dist/ to REGISTRY/charts

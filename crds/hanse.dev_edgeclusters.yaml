@@ -65,7 +65,7 @@ spec:
                   maxLength: 63
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
             spec:
-              description: spec is set by the hub's operator. May change at any time.
+              description: spec is set by the hub administrator. May change at any time.
               properties:
                 acceptance:
                   description: acceptance specifies whether the cluster may take part in trainings. Expelled revokes
@@ -96,7 +96,7 @@ spec:
                   format: int32
                 maximumWaitingPerTeam:
                   description: maximumWaitingPerTeam is how many trainings of one namespace may wait at the cluster
-                    for an approval or a slot; without it, 10. Later ones wait at the hub, and the owner does not
+                    for an approval or a slot. Defaults to 10. Later ones wait at the hub, and the owner does not
                     see them yet. No default. Range 1 to 1000. May change at any time.
                   maximum: 1000
                   minimum: 1
@@ -298,13 +298,13 @@ spec:
                       default: false
                       type: boolean
                     processor:
-                      description: processor is that of its clients, such as x86_64; absent if it cannot install
-                        packages. At most 128 characters. Set by the hub.
+                      description: processor is the CPU architecture of its clients, such as x86_64; absent if it
+                        cannot install packages. At most 128 characters. Set by the hub.
                       maxLength: 128
                       type: string
                     python:
-                      description: python is that of its images, such as 3.11; absent for older agents. At most
-                        256 characters. Set by the hub.
+                      description: python is the Python version of its images, such as 3.11; absent for older agents.
+                        At most 256 characters. Set by the hub.
                       maxLength: 256
                       type: string
                   required:
@@ -373,7 +373,7 @@ spec:
                   format: date-time
                   type: string
                 trainings:
-                  description: trainings has no use, and is empty because every team could read it. See teams. At
+                  description: trainings is unused. It is empty because every team could read it. See teams. At
                     most 1000 items. Set by the hub.
                   items:
                     properties:

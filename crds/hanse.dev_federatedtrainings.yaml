@@ -117,9 +117,9 @@ spec:
                               pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*$
                               type: string
                             serverApp:
-                              description: serverApp is the ServerApp as module:attribute; without it spec.strategy
-                                makes one. No default. At most 512 characters. May change until the training has
-                                started.
+                              description: serverApp is the ServerApp as module:attribute. If unset, spec.strategy
+                                defines the ServerApp. No default. At most 512 characters. May change until the
+                                training has started.
                               maxLength: 512
                               pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*$
                               type: string
@@ -127,11 +127,11 @@ spec:
                             - clientApp
                           type: object
                         oci:
-                          description: oci has no use, and the hub does not accept a training that sets it. Use
-                            configMap or image. No default. May change until the training has started.
+                          description: oci is not supported, and the hub does not accept a training that sets it.
+                            Use configMap or image. No default. May change until the training has started.
                           properties:
                             reference:
-                              description: reference has no use. Required. At most 1024 characters. May change until
+                              description: reference is unused. Required. At most 1024 characters. May change until
                                 the training has started.
                               maxLength: 1024
                               minLength: 1
@@ -152,8 +152,9 @@ spec:
                           rule: '[has(self.configMap), has(self.image), has(self.oci), has(self.path)].filter(given,
                             given).size() == 1'
                     digest:
-                      description: digest is the SHA-256 that the packed app must have; without it, any. status.app.digest
-                        has the app's. No default. At most 71 characters. May change until the training has started.
+                      description: digest is the SHA-256 that the packed app must have. If unset, any digest is
+                        accepted. status.app.digest has the app's. No default. At most 71 characters. May change
+                        until the training has started.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
@@ -316,10 +317,10 @@ spec:
                       type: integer
                       format: int32
                     trainOnly:
-                      description: trainOnly is the one cluster that gets the app's Train messages; without it,
-                        all do. The other clusters answer queries, and receive this cluster's own model to evaluate
-                        it. `hanse report --compare` sets it. No default. At most 63 characters. Cannot change after
-                        creation.
+                      description: trainOnly is the one cluster that gets the app's Train messages. If unset, all
+                        clusters get them. The other clusters answer queries, and evaluate this cluster's model,
+                        its local-only baseline. `hanse report --compare` sets it. No default. At most 63 characters.
+                        Cannot change after creation.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -346,7 +347,7 @@ spec:
                       type: integer
                       format: int32
                     deadlineFrom:
-                      description: deadlineFrom specifies when deadlineSeconds begins; without it, Sending. With
+                      description: deadlineFrom specifies when deadlineSeconds begins. Defaults to Sending. With
                         DownloadEnd it begins for each cluster when its download ends or stalls. The app's own timeout
                         and graceSeconds still apply. No default. One of Sending, DownloadEnd. May change at any
                         time; applies from the next round.
@@ -355,17 +356,17 @@ spec:
                         - DownloadEnd
                       type: string
                     minimumFraction:
-                      description: minimumFraction is the part of the asked clusters that must reply before the
-                        deadline, as a decimal number from 0 to 1. clusters.minimum applies as well. Default "0".
-                        At most 11 characters. May change at any time; applies from the next round.
+                      description: minimumFraction is the fraction of the asked clusters that must reply before
+                        the deadline, as a decimal number from 0 to 1. clusters.minimum applies as well. Default
+                        "0". At most 11 characters. May change at any time; applies from the next round.
                       default: '0'
                       maxLength: 11
                       pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                       type: string
                     graceSeconds:
-                      description: graceSeconds is how long a round waits for more replies once it has enough (clusters.minimum
-                        and minimumFraction), in seconds; without it, until the deadline. No default. Range 0 to
-                        86400. May change at any time; applies from the next round.
+                      description: graceSeconds is how long a round waits for stragglers once it has enough replies
+                        (clusters.minimum and minimumFraction), in seconds. If unset, it waits until the deadline.
+                        No default. Range 0 to 86400. May change at any time; applies from the next round.
                       maximum: 86400
                       minimum: 0
                       type: integer
@@ -381,8 +382,8 @@ spec:
                       type: string
                     lateReplies:
                       description: lateReplies specifies what happens to replies that arrive after the end of their
-                        round. With NextRound a slow cluster finishes the training message that is on its way. With
-                        Discard its download stops. Default "Discard". One of Discard, NextRound. May change at
+                        round. With NextRound, a straggler finishes the training message that is on its way. With
+                        Discard, its download stops. Default "Discard". One of Discard, NextRound. May change at
                         any time; applies from the next round.
                       enum:
                         - Discard
@@ -396,20 +397,20 @@ spec:
                     overProvisionFraction: '0'
                     lateReplies: Discard
                 client:
-                  description: client is the process beside the data. May change at any time; applies to processes
-                    that start afterwards.
+                  description: client configures the process that runs the ClientApp at each edge. May change at
+                    any time; applies to processes that start afterwards.
                   properties:
                     image:
-                      description: image is the container image, best by its digest as NAME@sha256:..., which owners'
-                        policies can require; without it, the image of the edge's version of Hanse. No default.
+                      description: image is the container image, preferably by digest as NAME@sha256:..., which
+                        owners' policies can require. Defaults to the image of the edge's version of Hanse. No default.
                         At most 1024 characters. Cannot change after creation.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     resources:
                       description: resources are the resources of the client on each edge. A change replaces a client
-                        that has not started yet, or that runs under a rule with `release`. May change at any time;
-                        applies to processes that start afterwards.
+                        that has not started yet, or that runs under an egress policy (`release`). May change at
+                        any time; applies to processes that start afterwards.
                       properties:
                         requests:
                           description: requests are what the scheduler reserves, such as cpu and memory. No default.
@@ -465,8 +466,8 @@ spec:
                     that start afterwards.
                   properties:
                     image:
-                      description: image is the container image, best by its digest as NAME@sha256:...; the hub's
-                        operator must allow it. Without it, the hub's image. No default. At most 1024 characters.
+                      description: image is the container image, preferably by digest as NAME@sha256:...; the hub
+                        administrator must allow it. Defaults to the hub's image. No default. At most 1024 characters.
                         Cannot change after creation.
                       maxLength: 1024
                       minLength: 1
@@ -514,7 +515,8 @@ spec:
                           minLength: 1
                           type: string
                         configMap:
-                          description: configMap has the files on a cluster. No default. Cannot change after creation.
+                          description: configMap holds the files when the training runs on a cluster. No default.
+                            Cannot change after creation.
                           properties:
                             name:
                               description: name is the ConfigMap's name. Required. At most 253 characters. Cannot
@@ -527,8 +529,8 @@ spec:
                             - name
                           type: object
                         persistentVolumeClaim:
-                          description: persistentVolumeClaim has the files on a cluster. It cannot be a claim for
-                            models. No default. Cannot change after creation.
+                          description: persistentVolumeClaim holds the files when the training runs on a cluster.
+                            It cannot be a PVC for models. No default. Cannot change after creation.
                           properties:
                             claimName:
                               description: claimName is the PersistentVolumeClaim's name. Required. At most 253
@@ -635,7 +637,7 @@ spec:
                     store:
                       description: 'store is where models are stored: pvc://CLAIM, s3://BUCKET/PREFIX, the URL of
                         another storage that fsspec supports and whose package is in the aggregator''s image, or
-                        file:// in simulations. Without it, the hub''s own store. No default. At most 1024 characters.
+                        file:// in simulations. Defaults to the hub''s own store. No default. At most 1024 characters.
                         Cannot change after creation.'
                       maxLength: 1024
                       minLength: 6
@@ -643,10 +645,10 @@ spec:
                       type: string
                     endpoint:
                       description: endpoint is the URL of S3-compatible storage, for example https://10.0.0.5:9000.
-                        It takes precedence over AWS_ENDPOINT_URL of the Secret; without either, it is Amazon's.
-                        With an IP address, which must not be a Service's, the aggregator can connect only to this
-                        address and the hub; otherwise it can connect to any address. No default. At most 512 characters.
-                        Cannot change after creation.
+                        It takes precedence over AWS_ENDPOINT_URL of the Secret. If neither is set, Hanse uses Amazon
+                        S3. With an IP address, which must not be a Service's, the aggregator can connect only to
+                        this address and the hub; otherwise it can connect to any address. No default. At most 512
+                        characters. Cannot change after creation.
                       maxLength: 512
                       pattern: ^https?://[^\s/?#@]+/?$
                       type: string
@@ -676,8 +678,8 @@ spec:
                       type: integer
                       format: int32
                     from:
-                      description: from is the model with which the training starts; without it, the app's own.
-                        No default. Cannot change after creation.
+                      description: from is the model with which the training starts. Defaults to the app's initial
+                        model. No default. Cannot change after creation.
                       properties:
                         training:
                           description: training is an earlier training of the same namespace; in simulations, an
@@ -696,8 +698,8 @@ spec:
                           pattern: ^[a-z][a-z0-9+.-]*://.+$
                           type: string
                         sha256:
-                          description: sha256 is the SHA-256 that the safetensors file must have; without it, any.
-                            No default. At most 64 characters. Cannot change after creation.
+                          description: sha256 is the SHA-256 that the safetensors file must have. If unset, any
+                            digest is accepted. No default. At most 64 characters. Cannot change after creation.
                           maxLength: 64
                           pattern: ^[0-9a-f]{64}$
                           type: string
@@ -722,8 +724,8 @@ spec:
                             what opens the store into a Secret, and its name into spec.model.credentials
                           rule: '!has(self.url) || !self.url.matches(''^[^/]*//[^/]*@|[?]'') || self.url.matches(''^abfss?://[^/:@?]+@[^/:@?]+(/[^?]*)?$'')'
                     keep:
-                      description: keep stores the model of the best round; without it, that of the last one. No
-                        default. Cannot change after creation.
+                      description: keep stores the model of the best round. If unset, the model of the last round
+                        is stored. No default. Cannot change after creation.
                       properties:
                         metric:
                           description: metric is the evaluation metric that is compared, as the app names it. Required.
@@ -743,9 +745,9 @@ spec:
                         - mode
                       type: object
                     stopAfterRoundsWithoutGain:
-                      description: stopAfterRoundsWithoutGain ends the training after this many evaluated rounds
-                        that were not better than the best one before them. No default. Range 1 to 1000000. Cannot
-                        change after creation.
+                      description: 'stopAfterRoundsWithoutGain enables early stopping, and is its patience: the
+                        training ends after this many evaluated rounds that were not better than the best one before
+                        them. No default. Range 1 to 1000000. Cannot change after creation.'
                       maximum: 1000000
                       minimum: 1
                       type: integer
@@ -789,14 +791,14 @@ spec:
                           pattern: ^https?://[^\s/?#@]+(/[^\s?#@]*)?$
                           type: string
                         experiment:
-                          description: experiment is the experiment's name; without it, the training's namespace.
+                          description: experiment is the experiment's name. Defaults to the training's namespace.
                             No default. At most 256 characters. May change at any time.
                           maxLength: 256
                           minLength: 1
                           type: string
                         registeredModel:
-                          description: registeredModel is the name under which the model is registered as a version;
-                            without it, NAMESPACE.NAME of the training. No default. At most 256 characters. May
+                          description: registeredModel is the name under which the model is registered as a version.
+                            Defaults to NAMESPACE.NAME of the training. No default. At most 256 characters. May
                             change at any time.
                           maxLength: 256
                           minLength: 1
@@ -827,23 +829,25 @@ spec:
                   properties:
                     maximumNorm:
                       description: maximumNorm is the largest allowed L2 norm of the difference between an update
-                        and the model that was sent, as a decimal number; without it, the norm is not checked. No
+                        and the model that was sent, as a decimal number. If unset, the norm is not checked. No
                         default. At most 42 characters. May change at any time; applies to processes that start
                         afterwards.
                       maxLength: 42
                       pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                       type: string
                     maximumUpdateBytes:
-                      description: maximumUpdateBytes is the most bytes of arrays in one reply. Default 2147483648.
-                        Range 1 to 1099511627776. May change at any time; applies to processes that start afterwards.
+                      description: maximumUpdateBytes is the maximum size of the arrays in one reply, in bytes.
+                        Default 2147483648. Range 1 to 1099511627776. May change at any time; applies to processes
+                        that start afterwards.
                       default: 2147483648
                       maximum: 1099511627776
                       minimum: 1
                       type: integer
                       format: int64
                     maximumExamples:
-                      description: maximumExamples is the most examples that a reply may report. Default 1099511627776.
-                        Range 1 to 9007199254740992. May change at any time; applies to processes that start afterwards.
+                      description: maximumExamples is the maximum number of examples that a reply may report. Default
+                        1099511627776. Range 1 to 9007199254740992. May change at any time; applies to processes
+                        that start afterwards.
                       default: 1099511627776
                       maximum: 9007199254740992
                       minimum: 1
@@ -911,13 +915,13 @@ spec:
                           message: delta needs epsilon
                           rule: '!has(self.delta) || has(self.epsilon)'
                     secureAggregation:
-                      description: secureAggregation makes the gates add random masks to their updates, which cancel
-                        in the sum. So the hub learns only the average of the model's arrays, and the sum of other
-                        arrays and of those in replies to queries. The members are the 3 to 100 clusters that are
-                        connected at the start. All get the same model and config. Updates are weighted by each
-                        dataset's spec.declare.examples. That count and metrics are not masked. A value takes 8
-                        bytes; in float32 arrays of 16,384 values or more it takes 4, and may change by 64 in a
-                        round. No default. One of Required. Cannot change after creation.
+                      description: 'secureAggregation enables secure aggregation: the gates add random masks to
+                        their updates, which cancel in the sum. So the hub learns only the average of the model''s
+                        arrays, and the sum of other arrays and of those in replies to queries. The members are
+                        the 3 to 100 clusters that are connected at the start. All get the same model and config.
+                        Updates are weighted by each dataset''s spec.declare.examples. That count and metrics are
+                        not masked. A value takes 8 bytes; in float32 arrays of 16,384 values or more it takes 4,
+                        and may change by 64 in a round. No default. One of Required. Cannot change after creation.'
                       enum:
                         - Required
                       type: string
@@ -938,17 +942,17 @@ spec:
                     to processes that start afterwards.
                   properties:
                     maximumMessageBytes:
-                      description: maximumMessageBytes is the most bytes of one message in either direction. Default
-                        4294967296. Range 65536 to 1099511627776. May change at any time; applies to processes that
-                        start afterwards.
+                      description: maximumMessageBytes is the maximum size of one message in either direction, in
+                        bytes. Default 4294967296. Range 65536 to 1099511627776. May change at any time; applies
+                        to processes that start afterwards.
                       default: 4294967296
                       maximum: 1099511627776
                       minimum: 65536
                       type: integer
                       format: int64
                     encoding:
-                      description: encoding specifies when arrays of 64 KiB or more travel as exact differences;
-                        without it, Auto. Auto measures each link, and uses them below 500 Mbit/s, but not in simulations.
+                      description: encoding specifies when arrays of 64 KiB or more travel as exact differences.
+                        Defaults to Auto. Auto measures each link, and uses them below 500 Mbit/s, but not in simulations.
                         The model is the same. Older clients, and gates with filters, noise or secure aggregation,
                         use Plain. No default. One of Auto, Differences, Plain. May change at any time; applies
                         to processes that start afterwards.
@@ -959,7 +963,7 @@ spec:
                       type: string
                     updatePrecision:
                       description: updatePrecision specifies whether clients round float arrays of 64 KiB or more,
-                        which makes their differences smaller; without it, Exact. A value moves by at most 1/32
+                        which makes their differences smaller. Defaults to Exact. A value moves by at most 1/32
                         of the root mean square of its array's change. Older clients, and those whose gates filter
                         or add noise, do not round. No default. One of Exact, Rounded. Cannot change after creation.
                       enum:
@@ -981,9 +985,9 @@ spec:
                   default: false
                   type: boolean
                 activeDeadlineSeconds:
-                  description: activeDeadlineSeconds is how many seconds the training may take, waits included;
-                    without it, no limit. Then it stores the model of its last round, unless it waits, and fails.
-                    As with a Job, the time begins again after a suspension. No default. Range 1 to 2147483647.
+                  description: activeDeadlineSeconds is how many seconds the training may take, waits included.
+                    Defaults to no limit. At the deadline, it stores the model of its last round, unless it waits,
+                    and fails. As with a Job, the time begins again after a suspension. No default. Range 1 to 2147483647.
                     May change at any time.
                   maximum: 2147483647
                   minimum: 1
@@ -991,15 +995,16 @@ spec:
                   format: int32
                 preRunningDeadlineSeconds:
                   description: preRunningDeadlineSeconds is how many seconds the training may wait for its first
-                    round, for example for approvals or slots; without it, no limit. Then it fails. The time begins
-                    again after a suspension. No default. Range 1 to 2147483647. May change at any time.
+                    round, for example for approvals or slots. Defaults to no limit. At the deadline, it fails.
+                    The time begins again after a suspension. No default. Range 1 to 2147483647. May change at any
+                    time.
                   maximum: 2147483647
                   minimum: 1
                   type: integer
                   format: int32
                 ttlSecondsAfterFinished:
                   description: ttlSecondsAfterFinished is how many seconds after its end the training is deleted,
-                    but not its models; without it, never, unless the hub has the setting finished_trainings_kept.
+                    but not its models. If unset, it is never deleted, unless the hub has the setting finished_trainings_kept.
                     With retrainPolicy OnChange the object stays, and only what belongs to it is deleted. No default.
                     Range 0 to 2147483647. May change at any time.
                   maximum: 2147483647
@@ -1008,7 +1013,7 @@ spec:
                   format: int32
                 retrainPolicy:
                   description: retrainPolicy specifies whether a training that has ended trains again when its spec
-                    changes; without it, Never. With OnChange, it stores another version of its model, and every
+                    changes. Defaults to Never. With OnChange, it stores another version of its model, and every
                     field can change after the end. Changes of suspend, purpose, tracking, retry, the two deadlines
                     and ttlSecondsAfterFinished do not count, nor do changes made before OnChange was set. Use it
                     with GitOps tools, which would create a deleted object again. No default. One of Never, OnChange.
@@ -1052,7 +1057,7 @@ spec:
                   rule: '!has(self.clusters.trainOnly) || (!has(self.privacy.secureAggregation) && !has(self.privacy.differentialPrivacy)
                     && !has(self.confidential))'
                 - fieldPath: .model.store
-                  message: a confidential aggregator cannot write to a claim; set it to s3://BUCKET
+                  message: a confidential aggregator cannot write to a PVC; set it to s3://BUCKET
                   rule: '!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith(''s3://''))'
                 - fieldPath: .server
                   message: gates cannot verify a confidential aggregator's data and envFrom; put them into the app
@@ -1406,7 +1411,7 @@ spec:
                         Set by the hub.
                       properties:
                         claim:
-                          description: claim is the claim in the training's namespace. At most 256 characters. Set
+                          description: claim is the PVC in the training's namespace. At most 256 characters. Set
                             by the hub.
                           maxLength: 256
                           type: string
@@ -1416,8 +1421,8 @@ spec:
                           maxLength: 1024
                           type: string
                         processors:
-                          description: processors are those of the hub, which comes first, and of the selected clusters.
-                            At most 8 items. Set by the hub.
+                          description: processors are the CPU architectures of the hub, which comes first, and of
+                            the selected clusters. At most 8 items. Set by the hub.
                           items:
                             maxLength: 128
                             type: string
@@ -1425,8 +1430,8 @@ spec:
                           type: array
                           x-kubernetes-list-type: atomic
                         pythons:
-                          description: pythons are those of the images of the hub and of the selected clusters.
-                            At most 8 items. Set by the hub.
+                          description: pythons are the Python versions in the images of the hub and of the selected
+                            clusters. At most 8 items. Set by the hub.
                           items:
                             maxLength: 256
                             type: string

@@ -167,7 +167,7 @@ class _Index:
         try:
             origin, parts = package_indexes.origin(url), urllib.parse.urlsplit(url)
         except ValueError:
-            raise NotFetched("links to something that is no HTTP address") from None
+            raise NotFetched("links to something that is not an HTTP address") from None
         scheme, host, port = origin
         if origin not in self._settings.origins:
             raise NotFetched("links to a server that is not in its file_servers", f"{scheme}://{host}:{port}")
@@ -186,7 +186,7 @@ class _Index:
             try:
                 context.load_verify_locations(cadata=authority.decode())
             except (ssl.SSLError, ValueError, TypeError):
-                raise NotFetched("has a Secret whose ca.crt is no certificate in PEM") from None
+                raise NotFetched("has a Secret whose ca.crt is not a certificate in PEM") from None
         return context
 
     def _key(self, name: str) -> bytes:

@@ -67,7 +67,8 @@ def _of_the_hub(replicas: int) -> dict[str, Schema]:
     return {
         "replicas": _value(
             "integer",
-            "Coordinators, of which one leads. Below 2 there is no disruption budget.",
+            "Replicas of the coordinator, with leader election. High availability and the "
+            "PodDisruptionBudget need 2 or more.",
             default=replicas,
             minimum=0,
         ),

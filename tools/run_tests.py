@@ -253,7 +253,7 @@ class Result:
     @property
     def line(self) -> str:
         """What is said of it at the end."""
-        took = f"{self.minutes:.1f} min, {self.processor_minutes:.1f} min of processor time"
+        took = f"{self.minutes:.1f} min, {self.processor_minutes:.1f} min of CPU time"
         return f"{'FAILED' if self.status else 'passed'}  {self.title}: {took}"
 
 

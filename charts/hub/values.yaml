@@ -39,7 +39,7 @@ resources:
   coordinator: {"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"memory": "1Gi"}}
   # Requests and limits of the container `door`.
   door: {"requests": {"cpu": "50m", "memory": "64Mi"}, "limits": {"memory": "1536Mi"}}
-# Coordinators, of which one leads. Below 2 there is no disruption budget.
+# Replicas of the coordinator, with leader election. High availability and the PodDisruptionBudget need 2 or more.
 replicas: 2
 door:
   # type (ClusterIP, NodePort, LoadBalancer): Type of the Service for edges.

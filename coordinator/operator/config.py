@@ -110,7 +110,7 @@ class KubernetesConfig(_Model):
     image_pull_secrets: tuple[str, ...] = ()
     """Secrets with the credentials of image registries, in each training's namespace."""
     control_service: str = "hanse-coordinator"
-    """The Service through which aggregators reach the leading replica; empty: this pod's address."""
+    """The Service through which aggregators reach the leader; empty: this pod's address."""
 
     door_directory: Path | None = Path("/run/hanse/door")
     """The directory shared with Envoy; null: a hub without Envoy, where edges connect to each listener."""
@@ -125,11 +125,11 @@ class KubernetesConfig(_Model):
     """Whether to create the CA if it does not exist; false where cert-manager creates it."""
 
     models_claim: str = "hanse-models"
-    """The claim in each training's namespace for the models of trainings that name no store."""
+    """The PVC in each training's namespace for the models of trainings that name no store."""
     models_size: str = "10Gi"
-    """The size of this claim."""
+    """The size of this PVC."""
     models_class: str = ""
-    """The StorageClass of this claim; empty: the cluster's default."""
+    """The StorageClass of this PVC; empty: the cluster's default."""
     aggregator_scratch_size: meta.Quantity = "32Gi"
     """The size of an aggregator's working directory. Kubernetes evicts a pod that uses more."""
 
@@ -139,11 +139,11 @@ class KubernetesConfig(_Model):
     """How many bytes the wheels of one app may have for that."""
 
     lease: str = "hanse-coordinator"
-    """The Lease that decides which replica leads."""
+    """The Lease for leader election."""
     lease_seconds: Seconds = 15.0
     """How long the Lease is valid after a renewal."""
     renew_seconds: Seconds = 10.0
-    """How long the leading replica tries to renew the Lease before it stops acting."""
+    """How long the leader tries to renew the Lease before it stops acting."""
     retry_seconds: Seconds = 2.0
     """The delay between two attempts to take or renew the Lease."""
 
@@ -202,7 +202,7 @@ class CoordinatorConfig(_Model):
     enrollment_listen: str = "127.0.0.1:0"
     """The address on which edges join; TLS without a client certificate. Port 0 takes a free one."""
     control_listen: str = "127.0.0.1:0"
-    """The address for edge agents and aggregators; mutual TLS."""
+    """The address for edge agents and aggregators; mutual TLS (mTLS)."""
     aggregator_listen: str = "127.0.0.1:0"
     """The address on which each aggregator listens for its clients."""
     advertised_host: str = ""
@@ -223,7 +223,7 @@ class CoordinatorConfig(_Model):
     """The fsspec URL for models of trainings that name no store; empty: `models` in the state directory."""
     finished_trainings_kept: Annotated[int, pydantic.Field(ge=0)] | None = None
     """How many finished trainings to keep in each namespace. Older ones are deleted, but not their models.
-    Without it, a training stays unless its ttlSecondsAfterFinished is over."""
+    If unset, a training stays unless its ttlSecondsAfterFinished is over."""
     publish_changes: bool = False
     """Whether to write changes of resources, Events and log lines of trainings to standard output as JSON."""
     log_level: Literal["DEBUG", "INFO", "WARNING", "ERROR"] = "INFO"

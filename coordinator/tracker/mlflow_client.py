@@ -238,7 +238,7 @@ class Client:
         return self._refused(_short(error.message or error.error_code), error.error_code)
 
     def _not_mlflow(self, why: str) -> TrackerFailed:
-        sentence = f"{self.url} is no MLflow server: {why}. Check the address."
+        sentence = f"{self.url} is not an MLflow server: {why}. Check the address."
         return TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence)
 
     def _unreachable(self, why: str) -> TrackerFailed:

@@ -287,7 +287,7 @@ def read_me(card: Card) -> bytes:
         f"- SHA-256: {card.get('sha256', '')}",
     ]
     if _entry(card, "protection", "masks"):
-        lines.append("- masks: the hub could read only the sum of the clusters' updates")
+        lines.append("- secure aggregation: the hub could read only the sum of the clusters' updates")
     if noisy := (card.get("protection") or {}).get("noise_at"):
         lines.append(f"- noise for differential privacy: added by {', '.join(noisy)}")
     for entry in of_model or entries[-1:]:

@@ -75,16 +75,16 @@ class KubernetesConfig(pydantic.BaseModel):
     app can look up names."""
     scratch_size: str = "10Gi"
     """The size of each of a client's two writable directories. Kubernetes evicts a pod that uses more.
-    It is also the size of the gate's claim when the agent creates it."""
+    It is also the size of the gate's PVC when the agent creates it."""
     client_state: Literal["claim", "pod"] = "claim"
     """Where clients save their app's state and finished work: `claim`, a PersistentVolumeClaim for each
-    training, or `pod`, where it is lost with the pod. With `pod`, the agent creates no claim for the audit
+    training, or `pod`, where it is lost with the pod. With `pod`, the agent creates no PVC for the audit
     log either."""
     client_state_class: str = ""
-    """The StorageClass of these claims and of the gate's; empty: the cluster's default."""
+    """The StorageClass of these PVCs and of the gate's; empty: the cluster's default."""
     packages_size: str = "20Gi"
-    """The size of the claim hanse-packages, which the agent creates for the first app that brings packages or
-    files. What no training needs is removed when the claim is half full."""
+    """The size of the PVC hanse-packages, which the agent creates for the first app that brings packages or
+    files. What no training needs is removed when the PVC is half full."""
     package_mirrors: package_indexes.Indexes = ()
     """Package indexes from which the wheels of apps come instead of from the hub, in this order."""
     package_mirror_fallback: bool = False
@@ -148,7 +148,7 @@ class AgentConfig(pydantic.BaseModel):
     state_directory: pathlib.Path
     """The directory for keys, apps and logs; readable by this user only."""
     labels: dict[str, str] = pydantic.Field(default_factory=dict)
-    """Labels by which trainings can select this edge. The hub operator's labels take precedence."""
+    """Labels by which trainings can select this edge. The hub administrator's labels take precedence."""
     log_level: Annotated[client_config.LogLevel, pydantic.BeforeValidator(lambda text: str(text).upper())] = (
         "INFO"
     )

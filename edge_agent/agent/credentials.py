@@ -368,9 +368,9 @@ async def diagnose_connection(address: str, path: pathlib.Path) -> str:
     if trusted_pins.intersection(presented_pins):
         return await name_filters.explain(address, identities.CoordinatorIdentity(domain).server_name)
     return (
-        f"the hub at {address} has another CA, {presented_pins[0]}. Ask its operator for the CA's hash, and "
-        "confirm that with `hanse join --ca-hash HASH --apply`. If the hub was installed again, join again "
-        "with the line that `hanse token create` prints"
+        f"the hub at {address} has another CA, {presented_pins[0]}. Ask its administrator for the CA's "
+        "hash, and confirm that with `hanse join --ca-hash HASH --apply`. If the hub was installed again, "
+        "join again with the command that `hanse token create` prints"
     )
 
 
@@ -408,11 +408,12 @@ def _accept(
         issued_identity = certificates.summarise(reply.chain_pem).identity
         if issued_identity != identity:
             raise NotEnrolled(
-                f"the hub certified {issued_identity.uri}, but {identity.uri} was requested; ask its operator"
+                f"the hub certified {issued_identity.uri}, but {identity.uri} was requested; ask its "
+                "administrator"
             )
         credentials.CredentialDirectory(path).write(key_pem, reply.chain_pem, reply.trust_bundle_pem)
     except (certificates.InvalidCertificate, directory.CredentialsUnusable) as error:
-        raise NotEnrolled(f"the hub's certificate cannot be used: {error}; ask its operator") from error
+        raise NotEnrolled(f"the hub's certificate cannot be used: {error}; ask its administrator") from error
 
 
 def _read_membership(config: configs.AgentConfig, path: pathlib.Path) -> _Membership | None:

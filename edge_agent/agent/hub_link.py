@@ -50,7 +50,7 @@ PREDECESSOR_DELAY_SECONDS, DUPLICATE_DELAY_SECONDS = 1.0, 15.0
 
 HAS_COPY = (
     "a second agent uses this edge's certificate, and the hub refuses it; switch that copy off, or ask the "
-    "hub's operator to expel this edge and to invite it again"
+    "hub administrator to expel this edge and to invite it again"
 )
 
 MAXIMUM_HUB_NAME_CHARACTERS = 253
@@ -287,7 +287,7 @@ def _check_welcome(welcome: hanse_pb2.AgentWelcome) -> None:
     if len(welcome.hub) > MAXIMUM_HUB_NAME_CHARACTERS or not welcome.hub.isprintable():
         raise _SessionEndedError(f"the hub's name {welcome.hub[:100]!r} is too long, or not printable")
     if not math.isfinite(welcome.heartbeat_interval_seconds):
-        raise _SessionEndedError("the hub's interval for heartbeats is no number")
+        raise _SessionEndedError("the hub's interval for heartbeats is not a number")
 
 
 def _handle_goodbye(goodbye: hanse_pb2.Goodbye) -> None:

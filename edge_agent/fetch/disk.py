@@ -184,7 +184,7 @@ def _full(needed: int | None, free: int) -> storage.NotFetched:
     shortage = "more is needed" if needed is None else f"{sentences.size(needed, binary=True)} are needed"
     return storage.NotFetched(
         "ClaimFull",
-        f"the claim is full: it has room for {sentences.size(free, binary=True)}, and {shortage}; raise "
+        f"the PVC is full: it has room for {sentences.size(free, binary=True)}, and {shortage}; raise "
         "spec.volume.s3.sizeLimit, or choose a StorageClass with more room",
     )
 
@@ -195,9 +195,9 @@ def _of_the_disk(error: OSError) -> storage.NotFetched:
     if error.errno in (errno.EACCES, errno.EPERM, errno.EROFS):
         return storage.NotFetched(
             "ClaimNotWritable",
-            f"the claim may not be written to by user {os.getuid()}; choose a StorageClass whose volumes "
+            f"the PVC may not be written to by user {os.getuid()}; choose a StorageClass whose volumes "
             "belong to the pod's fsGroup",
         )
     return storage.NotFetched(
-        "DiskFailed", f"the claim's volume fails: {os.strerror(error.errno or 0)}; check it"
+        "DiskFailed", f"the PVC's volume fails: {os.strerror(error.errno or 0)}; check it"
     )

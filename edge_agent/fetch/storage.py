@@ -193,8 +193,8 @@ class Bucket:
         if "TunnelUnsuccessful" in error_text:  # the library reports a 407 of HTTP/1.0 like any other status
             return NotFetched(
                 "StorageRefused",
-                f"the proxy {proxies.without_login(place.proxy)} does not connect to {place.endpoint}; check "
-                "its user and password, and ask its operator to allow this address",
+                f"the proxy {proxies.without_login(place.proxy)} does not connect to {place.endpoint}; "
+                "check its user and password, and ask its administrator to allow this address",
             )
         if place.secret is None and "403 Forbidden" in error_text:
             return NotFetched(

@@ -41,7 +41,7 @@ class _Replaced(snp.NotAttested):
 
 
 _NEXT_STEPS = {
-    snp.NotAttested: "ask the hub's operator",
+    snp.NotAttested: "ask the hub administrator",
     evidence.NotListed: "the owner can check and add that (`hanse gate evidence --help`)",
     _Replaced: "create the training again",
 }

@@ -39,7 +39,7 @@ def replace(config: configs.GateConfig, purposes: Collection[str]) -> dict[str, 
     if "audit" in purposes:
         replaced["publicKey"] = log.replace_key()
     if "masks" in purposes:
-        message = "the owner has replaced the gate's key for masks and attestation"
+        message = "the owner has replaced the gate's key for secure aggregation and attestation"
         replaced["gateKey"] = gate_key.replace(
             config.state_directory,
             lambda new: log.append(

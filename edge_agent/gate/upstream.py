@@ -56,8 +56,8 @@ def find_closed_reason(ips: Sequence[str], port: int, closed_addresses: Sequence
         place = addresses.join(str(ip), port)
         if cloud_metadata.is_no_peer(ip) or place in closed_addresses:
             return (
-                f"the aggregator's address is {place}, which cannot belong to a hub; ask the hub's operator "
-                "to which address its name resolves"
+                f"the aggregator's address is {place}, which cannot belong to a hub; ask the hub "
+                "administrator to which address its name resolves"
             )
     return ""
 
@@ -168,7 +168,7 @@ class Upstream:
         """Return the gRPC target. Raises: _NoDestination, proxies.ProxyUnusable."""
         address, hub = self._route.aggregator_address, self._config.hub_address
         if not addresses.is_host_port(address):
-            raise _NoDestination("the aggregator's address is not HOST:PORT; ask the hub's operator")
+            raise _NoDestination("the aggregator's address is not HOST:PORT; ask the hub administrator")
         host, port = addresses.split(address)
         has_proxy = bool(proxies.choose(address, os.environ))
         if hub:
@@ -176,8 +176,8 @@ class Upstream:
             if host.lower() != hub_host.lower() or (has_proxy and port != hub_port):
                 raise _NoDestination(
                     f"the hub sends clients to {address}, and {self._config.cluster} connects only to "
-                    f"{hub if has_proxy else hub_host}, with which it joined; ask the hub's operator to make "
-                    "aggregators reachable there"
+                    f"{hub if has_proxy else hub_host}, with which it joined; ask the hub administrator to "
+                    "make aggregators reachable there"
                 )
         ips = () if has_proxy else await self._find_ips(address)  # a proxy resolves the name itself
         if relay := await name_filters.find_relay(address, self._route.aggregator_server_name, ips):

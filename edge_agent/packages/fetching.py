@@ -84,7 +84,7 @@ def build(request: build_request.BuildRequest) -> str:
         raise NotBuilt(Reason.APP_NOT_LOADABLE, str(error), may_retry=False) from error
     except OSError as error:
         why = "is full; its owner must enlarge it" if durable.is_full(error) else f"fails: {error.strerror}"
-        raise NotBuilt(Reason.STORAGE_FULL, f"the edge's claim for packages {why}") from error
+        raise NotBuilt(Reason.STORAGE_FULL, f"the edge's PVC for packages {why}") from error
     return needed.key
 
 

@@ -69,7 +69,7 @@ def assign(
     try:
         layout = table_formats.layout(path, title, ())
         if layout.encoding != table_formats.PARQUET:
-            raise persons.NotDivisible(f"{title} is no Parquet file; correct the end of its name")
+            raise persons.NotDivisible(f"{title} is not a Parquet file; correct the end of its name")
         position = None if key is None else table_parts.key_position(title, layout.header, key)
         row_persons = [
             str(row - 1)

@@ -188,8 +188,8 @@ def _person(name: PurePosixPath, folders: Iterable[str], identify: Callable[[str
 def _check_is_table(order: division_files.PartitionRequest, name: PurePosixPath) -> None:
     if not name.name.lower().endswith(table_files.TEXT_SUFFIXES + table_files.PARQUET_SUFFIXES):
         raise persons.NotDivisible(
-            f"{name} is no CSV or Parquet file; list its folder in spec.privacy.personFolders, or list it in "
-            "spec.privacy.sharedFiles if it is about no person"
+            f"{name} is not a CSV or Parquet file; list its folder in spec.privacy.personFolders, or list "
+            "it in spec.privacy.sharedFiles if it is about no person"
         )
     if order.privacy.record_key is None and order.privacy.person_folders:
         raise persons.NotDivisible(

@@ -112,7 +112,9 @@ def text_file(path: Path, title: str) -> TextFile:
     with _binary(path, title) as binary:
         start = binary.read(8)
     if start.startswith(_ARCHIVE_MARKS):
-        raise persons.NotDivisible(f"{title} is no text; save it as CSV, or as Parquet with the end .parquet")
+        raise persons.NotDivisible(
+            f"{title} is not text; save it as CSV, or as Parquet with the end .parquet"
+        )
     if start.startswith(codecs.BOM_UTF16_BE):
         return TextFile(path, title, "utf-16-be")
     is_wide = start.startswith(codecs.BOM_UTF16_LE) or start[1:4:2] == b"\0\0"

@@ -22,8 +22,8 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     if release is None and masks is None:
         return [
             "Rows of persons can leave: your rule does not filter what this app sends.",
-            "Only the app's own code decides what leaves. For a model of a fixed size, a `release` in the "
-            "rule would limit it.",
+            "Only the app's own code decides what leaves. For a model of a fixed size, an egress policy "
+            "(`release`) in the rule would limit it.",
             f"You have to trust {_CODE}.",
         ]
     answer = ["Rows of persons can leave if the app hides them in the numbers that it may send."]
@@ -35,10 +35,12 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
             f"training{_compare_with_data(most_bytes, dataset_bytes, examples)}."
         )
     if masks is not None and not masks.is_demanded:
-        answer.append("Masks hide your numbers in a sum, but the hub could invent the other edges in it.")
+        answer.append(
+            "Secure aggregation hides your numbers in a sum, but the hub could invent the other edges in it."
+        )
     elif masks is not None:
         answer.append(
-            "Masks let the hub read your model's numbers only in a sum with those of "
+            "Secure aggregation lets the hub read your model's numbers only in a sum with those of "
             f"{masks.known_members - 1} or more edges that you know. It reads your metrics as they are."
         )
     partners = "" if masks is None else ", and that the other edges do not all help the hub"

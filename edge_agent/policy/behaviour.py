@@ -45,7 +45,12 @@ PARTS = (
     Part("run_config", "Run config", "the app's defaults, in pyproject.toml", is_verbatim=True),
     Part("strategy", "Strategy", "the app's own ServerApp"),
     Part("rounds", "Rounds", "not stated"),
-    Part("privacy", "Privacy", "it asks for no masks or noise; your rules hold anyway", is_verbatim=True),
+    Part(
+        "privacy",
+        "Privacy",
+        "it asks for no secure aggregation or noise; your rules hold anyway",
+        is_verbatim=True,
+    ),
 )
 
 _RESOURCES = "The rule's limits bound it."

@@ -92,8 +92,8 @@ def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
             "dataset declares."
         )
         caution = (
-            "You trust this app as a reviewed trainer: it sees all persons, and the gate cannot check that "
-            "it clips each one's change. If it does not, this epsilon does not hold."
+            "You trust this app to run DP-SGD: it sees all persons, and the gate cannot check that it clips "
+            "each one's change. If it does not, this epsilon does not hold."
         )
     return [
         source,

@@ -48,7 +48,7 @@ def _csi(volume: dataset.CsiVolume) -> Source:
     if volume.volume_handle is not None:
         why = (
             "names a volumeHandle, and volumes that are made with a pod have none; make a PersistentVolume "
-            "of the handle and name its claim in spec.volume.persistentVolumeClaim"
+            "of the handle and name its PVC in spec.volume.persistentVolumeClaim"
         )
         return Source(mark, why_not_mountable=why)
     attributes = {"volumeAttributes": dict(volume.attributes)} if volume.attributes else {}

@@ -93,7 +93,7 @@ def describe_release(release: release_api.Release | None) -> str:
 def describe_privacy(protection: budget.Protection, epsilon: str | None, *, has_trainer: bool) -> str:
     """Describe what leaves a private dataset. epsilon: of one training; None for the whole budget."""
     privacy = protection.privacy
-    sums = "noisy sums of a reviewed trainer" if has_trainer else f"noisy averages of {privacy.parts} parts"
+    sums = "noisy sums of a DP-SGD trainer" if has_trainer else f"noisy averages of {privacy.parts} parts"
     turns = 1 if has_trainer else len(protection.turns)
     return (
         f"{sums}, each after up to {turns * privacy.turn_seconds} s, for epsilon "

@@ -117,7 +117,7 @@ class Installed(ApiModel):
 class CheckSettings(ApiModel):
     """What the edge's check of disclosure would get for a training."""
 
-    columns: Annotated[dataset.Columns | None, Doc("is spec.columns of the dataset.", _AGENT)] = None
+    columns: Annotated[dataset.Columns | None, Doc("is the dataset's spec.columns.", _AGENT)] = None
     minimum_persons: Annotated[_Text | None, Doc("is its limit of persons, if it sets one.", _AGENT)] = None
     masked: Annotated[
         bool, Doc("is true if the rule demands secure aggregation among known members.", _AGENT)
@@ -125,7 +125,11 @@ class CheckSettings(ApiModel):
     private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
     filtered: Annotated[
         bool | None,
-        Doc("is true if the gate lets only arrays and metrics leave, as under a release or masks.", _AGENT),
+        Doc(
+            "is true if the gate lets only arrays and metrics leave, as with an egress policy or secure "
+            "aggregation.",
+            _AGENT,
+        ),
     ] = None
 
 

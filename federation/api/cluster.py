@@ -1,4 +1,4 @@
-"""EdgeCluster: a cluster of the federation, as the hub's operator sees it."""
+"""EdgeCluster: a cluster of the federation, as the hub administrator sees it."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ DEFAULT_MAXIMUM_WAITING = 10
 
 
 class Acceptance(StrEnum):
-    """What the hub's operator decided about a cluster."""
+    """What the hub administrator decided about a cluster."""
 
     PENDING = "Pending"
     ACCEPTED = "Accepted"
@@ -26,7 +26,7 @@ class Acceptance(StrEnum):
 
 
 class EdgeClusterSpec(ApiModel):
-    """The settings of the hub's operator for a cluster."""
+    """The settings of the hub administrator for a cluster."""
 
     acceptance: Annotated[
         Acceptance,
@@ -54,8 +54,8 @@ class EdgeClusterSpec(ApiModel):
     maximum_waiting_per_team: Annotated[
         Annotated[int, Field(ge=1, le=1000)] | None,
         Doc(
-            "is how many trainings of one namespace may wait at the cluster for an approval or a slot; "
-            f"without it, {DEFAULT_MAXIMUM_WAITING}. Later ones wait at the hub, and the owner does not see "
+            "is how many trainings of one namespace may wait at the cluster for an approval or a slot. "
+            f"Defaults to {DEFAULT_MAXIMUM_WAITING}. Later ones wait at the hub, and the owner does not see "
             "them yet.",
             Change.ANY_TIME,
         ),
@@ -130,11 +130,14 @@ class AgentStatus(StatusModel):
     ] = False
     processor: Annotated[
         meta.Word | None,
-        Doc("is that of its clients, such as x86_64; absent if it cannot install packages.", Change.BY_HUB),
+        Doc(
+            "is the CPU architecture of its clients, such as x86_64; absent if it cannot install packages.",
+            Change.BY_HUB,
+        ),
     ] = None
     python: Annotated[
         meta.ShortText | None,
-        Doc("is that of its images, such as 3.11; absent for older agents.", Change.BY_HUB),
+        Doc("is the Python version of its images, such as 3.11; absent for older agents.", Change.BY_HUB),
     ] = None
 
 
@@ -218,7 +221,7 @@ class EdgeClusterStatus(StatusModel):
         tuple[TrainingReference, ...],
         Field(max_length=1000),
         meta.keyed(
-            "has no use, and is empty because every team could read it. See teams.",
+            "is unused. It is empty because every team could read it. See teams.",
             Change.BY_HUB,
             "namespace",
             "name",
@@ -340,7 +343,7 @@ class EdgeCluster(meta.Resource):
     )
 
     kind: Literal["EdgeCluster"] = "EdgeCluster"
-    spec: Annotated[EdgeClusterSpec, Doc("is set by the hub's operator.", Change.ANY_TIME)] = (
+    spec: Annotated[EdgeClusterSpec, Doc("is set by the hub administrator.", Change.ANY_TIME)] = (
         EdgeClusterSpec()
     )
     status: Annotated[EdgeClusterStatus | None, Doc("is written by the hub.", Change.BY_HUB)] = None

@@ -9,7 +9,7 @@ class ClusterReason(Documented):
     # decided by the hub
     NOT_SELECTED = "NotSelected", "Its labels do not match spec.clusters.selector."
     DATASET_NOT_OFFERED = "DatasetNotOffered", "It does not offer the dataset."
-    NOT_ACCEPTED = "NotAccepted", "The hub's operator has not approved it yet."
+    NOT_ACCEPTED = "NotAccepted", "The hub administrator has not approved it yet."
     CA_REPLACED = "CaReplaced", "The hub has replaced its CA, and the owner has to confirm the new one."
     NOT_CONNECTED = (
         "NotConnected",
@@ -28,7 +28,7 @@ class ClusterReason(Documented):
         "The training waits in the cluster's queue, because of its spec.maximumTrainings or "
         "spec.maximumWaitingPerTeam, or until its aggregator can work. The message says what it waits for.",
     )
-    EXPELLED = "Expelled", "The hub's operator expelled it."
+    EXPELLED = "Expelled", "The hub administrator expelled it."
     CLUSTER_LEFT = "ClusterLeft", "Its owner ran `hanse leave`."
     # decided by the edge
     NO_POLICY = (

@@ -42,9 +42,7 @@ class CsiVolume(ApiModel):
     driver: Annotated[meta.ObjectName, Doc("is the CSI driver's name.", _NEXT)]
     volume_handle: Annotated[
         Annotated[str, Field(min_length=1, max_length=1024)] | None,
-        Doc(
-            "is always refused. Make a PersistentVolume with this handle, and name its claim instead.", _NEXT
-        ),
+        Doc("is always refused. Make a PersistentVolume with this handle, and name its PVC instead.", _NEXT),
     ] = None
     attributes: Annotated[
         dict[str, Annotated[str, Field(max_length=1024)]],
@@ -64,9 +62,9 @@ class S3Volume(ApiModel):
     endpoint: Annotated[
         Annotated[str, Field(max_length=512, pattern=r"^https?://[^\s/?#@]+/?$")] | None,
         Doc(
-            "is the URL of S3-compatible storage, for example https://10.0.0.5:9000; without it, Amazon's "
-            "in the region. The copying Job can connect only to this address. AWS_ENDPOINT_URL of the "
-            "Secret is ignored.",
+            "is the URL of S3-compatible storage, for example https://10.0.0.5:9000. Defaults to Amazon S3 "
+            "in the bucket's region. The copying Job can connect only to this address. AWS_ENDPOINT_URL of "
+            "the Secret is ignored.",
             _FETCHED,
         ),
     ] = None
@@ -78,18 +76,18 @@ class S3Volume(ApiModel):
         meta.ObjectName | None,
         Doc(
             "is the Secret of this namespace with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and if needed "
-            "AWS_SESSION_TOKEN and ca.crt; without it, the bucket must be public. Only the copying Job can "
+            "AWS_SESSION_TOKEN and ca.crt. If unset, the bucket must be public. Only the copying Job can "
             "read it, neither clients nor the agent.",
             _FETCHED,
         ),
     ] = None
     size_limit: Annotated[
         meta.Quantity,
-        Doc("is the size of the claim and the most that is copied, such as 10Gi.", _FETCHED),
+        Doc("is the size of the PVC and the most that is copied, such as 10Gi.", _FETCHED),
     ] = "10Gi"
     storage_class_name: Annotated[
         meta.ObjectName | None,
-        Doc("is the StorageClass of the claim; without it, the cluster's default.", _FETCHED),
+        Doc("is the StorageClass of the PVC. Defaults to the cluster's default StorageClass.", _FETCHED),
     ] = None
     revision: Annotated[meta.Word, Doc("is any word. Change it to copy the objects again.", _FETCHED)] = ""
 
@@ -100,7 +98,7 @@ class Volume(ApiModel):
     CEL = (meta.exactly_one_of("persistentVolumeClaim", "hostPath", "configMap", "csi", "s3"),)
 
     persistent_volume_claim: Annotated[
-        PersistentVolumeClaimVolume | None, Doc("is a claim of this namespace.", _NEXT)
+        PersistentVolumeClaimVolume | None, Doc("is a PersistentVolumeClaim (PVC) in this namespace.", _NEXT)
     ] = None
     host_path: Annotated[HostPathVolume | None, Doc("is a directory of the node.", _NEXT)] = None
     config_map: Annotated[ConfigMapVolume | None, Doc("is a ConfigMap of this namespace.", _NEXT)] = None
@@ -108,8 +106,8 @@ class Volume(ApiModel):
     s3: Annotated[
         S3Volume | None,
         Doc(
-            "is an S3 bucket, whose objects are copied into a claim that clients mount. A change copies "
-            "them again and ends running clients, which wait for it.",
+            "is an S3 bucket, whose objects are copied into a PVC that clients mount. A change copies them "
+            "again and ends running clients, which wait for it.",
             _FETCHED,
         ),
     ] = None
@@ -121,7 +119,8 @@ class Results(ApiModel):
     CEL = (meta.exactly_one_of("persistentVolumeClaim", "hostPath"),)
 
     persistent_volume_claim: Annotated[
-        PersistentVolumeClaimVolume | None, Doc("is a claim of this namespace that clients can write.", _NEXT)
+        PersistentVolumeClaimVolume | None,
+        Doc("is a PersistentVolumeClaim (PVC) in this namespace that clients can write.", _NEXT),
     ] = None
     host_path: Annotated[
         HostPathVolume | None, Doc("is a directory of the node that user 65532 can write.", _NEXT)
@@ -134,14 +133,14 @@ class Declaration(ApiModel):
     examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc(
-            "is the number of examples. Without it, the hub learns only what the app reports. A rule with "
+            "is the number of examples. If unset, the hub learns only what the app reports. A rule with "
             "release or secureAggregation needs it.",
             Change.ANY_TIME,
         ),
     ] = None
     schema_digest: Annotated[
         meta.Digest | None,
-        Doc("is the digest of the data's schema; without it, the hub does not know it.", Change.ANY_TIME),
+        Doc("is the digest of the data's schema. If unset, the hub does not know it.", Change.ANY_TIME),
     ] = None
 
 
@@ -156,14 +155,15 @@ class Columns(ApiModel):
         ColumnName | None,
         Doc(
             "is the column that has the same value in all rows of a person. It is also the default of "
-            "privacy.recordKey. Without it, a repeating column such as patient_id counts, or else the "
+            "privacy.recordKey. If unset, a repeating column such as patient_id counts, or else the "
             "training's person, or else each row. For images, any name means that each folder below that of "
             "a class is a person.",
             _NEXT,
         ),
     ] = None
     allow: Annotated[
-        ColumnNames | None, meta.a_set("are the only columns that templates may use; without it, all.", _NEXT)
+        ColumnNames | None,
+        meta.a_set("are the only columns that templates may use. Defaults to all columns.", _NEXT),
     ] = None
     deny: Annotated[ColumnNames, meta.a_set("are columns that templates may not use.", _NEXT)] = ()
 
@@ -176,16 +176,16 @@ class Disclosure(ApiModel):
     minimum_persons: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
         Doc(
-            "is how many persons a name, a category or a group needs; 1 switches the guard off. Without it, "
-            "minimum-persons of nodeConfig applies, or else 5.",
+            "is how many persons a name, a category or a group needs; 1 switches the guard off. Defaults to "
+            "minimum-persons of nodeConfig, or else to 5.",
             _NEXT,
         ),
     ] = None
     persons_per_term: Annotated[
         Annotated[int, Field(ge=0, le=1_000_000)] | None,
         Doc(
-            "is how many persons a study's model needs for each of its terms. Without it, persons-per-term "
-            "of nodeConfig applies, or else 3.",
+            "is how many persons a study's model needs for each of its terms. Defaults to persons-per-term "
+            "of nodeConfig, or else to 3.",
             _NEXT,
         ),
     ] = None
@@ -242,9 +242,9 @@ class EdgeDatasetSpec(ApiModel):
     disclosure: Annotated[
         Disclosure | None,
         Doc(
-            "has the limits by which Hanse's templates guard against small groups that arise by accident. "
-            "The hub cannot override them. They do not stop a partner who chooses a training's "
-            "settings to find single persons.",
+            "configures statistical disclosure control: the limits by which Hanse's templates guard against "
+            "small groups that arise by accident. The hub cannot override them. They do not stop a partner "
+            "who chooses a training's settings to find single persons.",
             _NEXT,
         ),
     ] = None
@@ -253,7 +253,7 @@ class EdgeDatasetSpec(ApiModel):
         Doc(
             "specifies where results stay at the edge: files that an app writes into its working directory, "
             "and arrays that it keeps in context.state, such as personal layers. Each training has its own "
-            "directory NAMESPACE/NAME there. Without it, they are removed with the training.",
+            "directory NAMESPACE/NAME there. If unset, they are removed with the training.",
             _NEXT,
         ),
     ] = None

@@ -82,7 +82,7 @@ class DatasetPrivacy(ApiModel):
     unit: Annotated[
         Unit,
         Doc(
-            "is what is protected: all data of a person, or one row. Without recordKey, the rows of each "
+            "is the unit of privacy: all data of a person, or one row. Without recordKey, the rows of each "
             "table are divided by their number, and tables must not change during a training.",
             _NEXT,
         ),
@@ -100,8 +100,8 @@ class DatasetPrivacy(ApiModel):
         Annotated[int, Field(ge=0, le=MAXIMUM_HEADER_LINES)] | None,
         Doc(
             "is how many lines are above the first record of each CSV file: titles, names of columns and "
-            "units. Every copy gets them, so they are not protected. Without it, the header is one line, and "
-            "a table is refused if that line may be a record.",
+            "units. Every copy of the app gets them, so they are not protected. If unset, the header is one "
+            "line, and a table is refused if that line may be a record.",
             _NEXT,
         ),
     ] = None
@@ -116,16 +116,18 @@ class DatasetPrivacy(ApiModel):
     shared_files: Annotated[
         Paths,
         meta.a_set(
-            "are files or folders that every copy gets, such as codes/*.csv. They are not protected.", _NEXT
+            "are files or folders that every copy of the app gets, such as codes/*.csv. They are not "
+            "protected.",
+            _NEXT,
         ),
     ] = ()
     parts: Annotated[
         int,
         Field(ge=2, le=MAXIMUM_PARTS),
         Doc(
-            "is how many copies of the app run, each beside its own part. Twice the parts need half the "
-            "noise, and more records alone do not lower it. Each part must have enough records for the app. "
-            "A reviewed trainer always runs once.",
+            "is the number of parts for sample-and-aggregate. One copy of the app trains on each part. "
+            "Twice the parts need half the noise, and more records alone do not lower it. Each part must "
+            "have enough records for the app. With DP-SGD, the app runs once on all records.",
             _NEXT,
         ),
     ] = 30
@@ -163,8 +165,9 @@ class DatasetPrivacy(ApiModel):
     copies_at_once: Annotated[
         Annotated[int, Field(ge=1, le=MAXIMUM_PARTS)] | None,
         Doc(
-            "is how many copies run at the same time; the others wait for their turn. Without it, all. With "
-            "replyTime Fixed, copies start one second into their turn, even if earlier ones still run.",
+            "is how many copies of the app run at the same time; the others wait for their turn. By "
+            "default, all run at once. With replyTime Fixed, copies start one second into their turn, even "
+            "if earlier ones still run.",
             _NEXT,
         ),
     ] = None

@@ -27,7 +27,7 @@ meta.PATTERN_WORDS[WINDOW_PATTERN] = "days, times and a zone, for example Mon-Fr
 
 def _wrong_day(window: str) -> str:
     days = re.split("[,-]", window.split(" ")[0])
-    return next((f'; "{day}" is no day' for day in days if not re.fullmatch(_DAY, day)), "")
+    return next((f'; "{day}" is not a day' for day in days if not re.fullmatch(_DAY, day)), "")
 
 
 meta.PATTERN_HINTS[WINDOW_PATTERN] = _wrong_day
@@ -72,15 +72,15 @@ class AppsRule(ApiModel):
 
     digests: Annotated[
         Annotated[tuple[meta.Digest, ...], Field(max_length=256)] | None,
-        meta.a_set("are the digests of apps; without it, every app matches.", _ANY),
+        meta.a_set("are the digests of apps. If unset, every app matches.", _ANY),
     ] = None
     signed_by: Annotated[
         Annotated[tuple[meta.DnsLabel, ...], Field(max_length=32)] | None,
         meta.a_set(
             (
-                f"are names of public keys in the ConfigMap {SIGNING_KEYS}, whose entries are called NAME or "
-                "NAME.pub. One must have signed the app, and none rejected it. A hub can withhold "
-                "signatures and rejections, so deny an app by its digest. Without it, no signature is needed."
+                f"are names of public keys in the ConfigMap {SIGNING_KEYS}, whose entries are called NAME "
+                "or NAME.pub. One must have signed the app, and none rejected it. A hub can withhold "
+                "signatures and rejections, so deny an app by its digest. If unset, no signature is needed."
             ),
             _ANY,
         ),
@@ -96,7 +96,8 @@ class PackagesRule(ApiModel):
         Annotated[tuple[Glob, ...], Field(max_length=512)] | None,
         meta.a_set(
             "are patterns of the allowed packages, in which * matches any text. Each package of the lock "
-            "must match, also one that the image has. An empty list allows none; without a list, all.",
+            "must match, also one that the image has. An empty list allows none. If unset, all packages are "
+            "allowed.",
             _ANY,
         ),
     ] = None
@@ -108,7 +109,8 @@ class PackagesRule(ApiModel):
         Annotated[tuple[meta.Digest, ...], Field(max_length=512)] | None,
         meta.a_set(
             "are the hashes of the wheels that may come from the hub. All others must be in the client's "
-            "image or come from the edge's mirror. Without it, any may, but none under privacy.trainer.",
+            "image or come from the edge's mirror. If unset, any wheel may come from the hub, but none if "
+            "the rule has privacy.trainer.",
             _ANY,
         ),
     ] = None
@@ -179,12 +181,12 @@ class PolicySecureAggregation(ApiModel):
         int,
         Field(ge=gate_terms.MINIMUM_MEMBERS, le=gate_terms.MAXIMUM_MEMBERS),
         Doc(
-            "is how many known gates, this one included, must be in each sum with its update. Each entry of "
-            f"the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list the "
-            "same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must stay to its end. "
-            "Set it to the number of all members: with fewer, the hub can subtract two rounds. Above 7, "
-            "a round takes longer in large federations. Unless the rule has a release, metrics leave only "
-            "in the last round, with 4 decimals.",
+            "is how many known gates, this one included, must be in each sum with its update. Each entry "
+            f"of the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list "
+            "the same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must stay to its "
+            "end. Set it to the number of all members: with fewer, the hub can subtract two rounds. Above "
+            "7, a round takes longer in large federations. Unless the rule has an egress policy (release), "
+            "metrics leave only in the last round, with 4 decimals.",
             _ANY,
         ),
     ] = gate_terms.MINIMUM_MEMBERS
@@ -223,8 +225,8 @@ class PolicyPrivacy(ApiModel):
     secure_aggregation: Annotated[
         PolicySecureAggregation | None,
         Doc(
-            "refuses matching trainings without secure aggregation, even if another rule allows them. "
-            "Without it, the gate believes the hub's list of the members of a sum.",
+            "refuses matching trainings without secure aggregation, even if another rule allows them. If "
+            "unset, the gate believes the hub's list of the members of a sum.",
             _ANY,
         ),
     ] = None
@@ -241,10 +243,11 @@ class PolicyPrivacy(ApiModel):
     trainer: Annotated[
         Trainer | None,
         Doc(
-            "trusts the rule's apps to clip each person's change. On a private dataset, such an app runs "
-            "once, and the gate adds noise to its sum. Other datasets are refused, and so are trainings "
-            "under release.filters. The rule needs apps, and images without *. Without this field, copies of "
-            "the app run.",
+            "enables DP-SGD: the owner trusts the rule's apps to clip each person's gradient. On a private "
+            "dataset, such an app runs once, and the gate adds noise to its sum. Unlike usual DP-SGD, each "
+            "round is one step on all persons. Other datasets are refused, and so are trainings under "
+            "release.filters. The rule needs apps, and images without *. If unset, a private dataset uses "
+            "sample-and-aggregate.",
             _ANY,
         ),
     ] = None
@@ -375,59 +378,60 @@ class PolicyRule(ApiModel):
     serve: Annotated[
         Effect | None,
         Doc(
-            "specifies whether the models of matching trainings may answer requests at this edge. Deny takes "
-            "precedence over other rules. Without it, the rule allows no service.",
+            "specifies whether the models of matching trainings may answer requests at this edge. Deny "
+            "takes precedence over other rules. If unset, the rule allows no service.",
             _ANY,
         ),
     ] = None
     serve_tls: Annotated[
         ServingTls | None,
         Doc(
-            "makes model servers use HTTPS and require client certificates; without it, they use HTTP. If "
-            "several rules with it select a training, the first by the names of policy and rule applies.",
+            "makes model servers use mutual TLS (mTLS), so that callers need a client certificate. If "
+            "unset, they use HTTP. If several rules with it select a training, the first by the names of "
+            "policy and rule applies.",
             _ANY,
         ),
     ] = None
     trainings: Annotated[
         Annotated[tuple[TrainingPattern, ...], Field(max_length=64)] | None,
-        meta.atomic("are the trainings that match; without it, all.", _ANY),
+        meta.atomic("are the trainings that match. Defaults to all trainings.", _ANY),
     ] = None
     # These two are not in TrainingPattern, where the admission policy hanse-keep-rules would not see them.
     creators: Annotated[
         Annotated[tuple[Glob, ...], Field(max_length=64)] | None,
         meta.a_set(
-            "are patterns of the hub's users who created a training, as the hub says; without it, all. A "
-            "training without a recorded creator matches only a rule that denies.",
+            "are patterns of the hub's users who created a training, as the hub says. Defaults to all "
+            "users. A training without a recorded creator matches only a rule that denies.",
             _ANY,
         ),
     ] = None
     purposes: Annotated[
         Annotated[tuple[Glob, ...], Field(max_length=64)] | None,
         meta.a_set(
-            "are patterns of a training's spec.purpose; without it, all. A training without a purpose "
-            "matches only a rule that denies.",
+            "are patterns of a training's spec.purpose. Defaults to all purposes. A training without a "
+            "purpose matches only a rule that denies.",
             _ANY,
         ),
     ] = None
     datasets: Annotated[
         Annotated[tuple[meta.DnsLabel, ...], Field(max_length=256)] | None,
-        meta.a_set("are the datasets that match, by spec.name; without it, all.", _ANY),
+        meta.a_set("are the datasets that match, by spec.name. Defaults to all datasets.", _ANY),
     ] = None
-    apps: Annotated[AppsRule | None, Doc("specifies which apps match; without it, all.", _ANY)] = None
+    apps: Annotated[AppsRule | None, Doc("specifies which apps match. Defaults to all apps.", _ANY)] = None
     images: Annotated[
         Annotated[tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...], Field(max_length=64)]
         | None,
         meta.a_set(
             "are patterns of client images in which * matches any text, for example *@sha256:* for images "
-            "named by digest. Without it, all images match, but in a rule with apps.digests or "
-            "apps.signedBy only the edge's own client image.",
+            "named by digest. If unset, all images match, but in a rule with apps.digests or apps.signedBy "
+            "only the edge's own client image.",
             _ANY,
         ),
     ] = None
     packages: Annotated[
         PackagesRule | None,
         Doc(
-            "limits the packages and files that an app may bring. Without it, an app may bring any, unless "
+            "limits the packages and files that an app may bring. If unset, an app may bring any, unless "
             "the rule has images or apps.signedBy and no apps.digests: then it may bring none.",
             _ANY,
         ),
@@ -435,7 +439,7 @@ class PolicyRule(ApiModel):
     run_config: Annotated[
         RunConfigRule | None,
         Doc(
-            "fixes or limits the app's settings. Without it, the hub chooses them, also for an app that the "
+            "fixes or limits the app's settings. If unset, the hub chooses them, also for an app that the "
             "rule trusts by digest or signature.",
             _ANY,
         ),
@@ -444,43 +448,49 @@ class PolicyRule(ApiModel):
         Annotated[tuple[Annotated[str, Field(min_length=1, max_length=128)], ...], Field(max_length=64)]
         | None,
         meta.a_set(
-            "are the strategies that match, by name; without it, all, including an app's own ServerApp.", _ANY
+            "are the strategies that match, by name. Defaults to all strategies, including an app's own "
+            "ServerApp.",
+            _ANY,
         ),
     ] = None
     privacy: Annotated[
-        PolicyPrivacy | None, Doc("is the privacy that a training must promise; without it, none.", _ANY)
+        PolicyPrivacy | None,
+        Doc("is the privacy that a training must promise. If unset, no promise is needed.", _ANY),
     ] = None
     limits: Annotated[
-        Limits | None, Doc("are the most that a training may use; without it, there is no limit.", _ANY)
+        Limits | None, Doc("are the most that a training may use. If unset, there is no limit.", _ANY)
     ] = None
     queue: Annotated[
         Queue | None,
         Doc(
             "lets Kueue decide when clients run. Without Kueue they run at once, and the policy's status "
-            "says QueueIgnored. An edge on a single machine refuses the training. "
-            "If several rules with a queue allow a training, the first by the names of "
-            "policy and rule applies. A change moves clients when they wait. For a private dataset, one Job "
-            "holds the quota of all copies with pods that are never scheduled. That does not work beside a "
-            "LocalQueue named default.",
+            "says QueueIgnored. An edge on a single machine refuses the training. If several rules with a "
+            "queue allow a training, the first by the names of policy and rule applies. A change moves "
+            "clients when they wait. With sample-and-aggregate, one Job holds the quota of all copies of "
+            "the app with pods that are never scheduled. That does not work beside a LocalQueue named "
+            "default.",
             _ANY,
         ),
     ] = None
     release: Annotated[
         Release | None,
-        Doc("is the egress policy: what may leave the edge. Without it, all that the app sends.", _ANY),
+        Doc(
+            "is the egress policy: what may leave the edge. If unset, everything that the app sends leaves.",
+            _ANY,
+        ),
     ] = None
     app_output: Annotated[
         Effect | None,
         Doc(
-            "specifies whether the hub gets what a ClientApp prints and logs, also after a crash. Every rule "
-            "that selects the training must say Allow. Nothing leaves under a release, from a private "
-            "dataset, or with spec.privacy or spec.confidential. Defaults to Deny.",
+            "specifies whether the hub gets what a ClientApp prints and logs, also after a crash. Every "
+            "rule that selects the training must say Allow. Nothing leaves under an egress policy "
+            "(release), from a private dataset, or with spec.privacy or spec.confidential. Defaults to Deny.",
             _ANY,
         ),
     ] = None
-    schedule: Annotated[Schedule | None, Doc("specifies when clients may run; without it, always.", _ANY)] = (
-        None
-    )
+    schedule: Annotated[
+        Schedule | None, Doc("specifies when clients may run. If unset, they may run at any time.", _ANY)
+    ] = None
     approval: Annotated[Approval, Doc("is whether a person must approve each training.", _ANY)] = (
         Approval.AUTOMATIC
     )

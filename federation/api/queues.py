@@ -29,7 +29,7 @@ class Queue(ApiModel):
     ]
     priority_class: Annotated[
         _LabelValue | None,
-        Doc("is a WorkloadPriorityClass; without it, the priority of the pod applies.", Change.ANY_TIME),
+        Doc("is a WorkloadPriorityClass. If unset, the priority of the pod applies.", Change.ANY_TIME),
     ] = None
 
     @property

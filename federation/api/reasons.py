@@ -116,7 +116,7 @@ class TrainingReason(Documented):
     SERVER_APP_MISSING = "ServerAppMissing", "The app has no ServerApp and the spec names no strategy."
     IMAGE_NOT_ALLOWED = (
         "ImageNotAllowed",
-        "The hub's operator does not allow spec.server.image for aggregators. Ask them to allow it, or "
+        "The hub administrator does not allow spec.server.image for aggregators. Ask them to allow it, or "
         "leave it out.",
     )
     FIRST_MODEL_MISSING = (
@@ -141,7 +141,7 @@ class TrainingReason(Documented):
     QUORUM_NOT_REACHED = "QuorumNotReached", "Fewer clusters can take part than the training needs."
     QUORUM_LOST = (
         "QuorumLost",
-        "Too many clusters have stopped taking part. Read their sentences.",
+        "Too many clusters have stopped taking part. Read their messages in status.clusters.",
     )
     # Running
     STARTING = "Starting", "The aggregator or the first clients are starting."
@@ -170,8 +170,8 @@ class TrainingReason(Documented):
     ALL_ROUNDS_DONE = "AllRoundsDone", "The last round is done and the model is stored."
     NO_MORE_GAIN = (
         "NoMoreGain",
-        "None of the last spec.model.stopAfterRoundsWithoutGain rounds was better than the best one. The "
-        "model is stored.",
+        "Early stopping: none of the last spec.model.stopAfterRoundsWithoutGain rounds was better than the "
+        "best one. The model is stored.",
     )
     ENDED_EARLY = "EndedEarly", "The training ended before its last round."
     NOT_FAILED = "NotFailed", "The training has not failed."
@@ -260,7 +260,10 @@ class TrainingReason(Documented):
         "JournalOfAnotherApp",
         "The journal belongs to another app than the aggregator was given; the training waits for that app.",
     )
-    FETCHING_PACKAGES = "FetchingPackages", "The hub fetches the app's wheels from its operator's index."
+    FETCHING_PACKAGES = (
+        "FetchingPackages",
+        "The hub fetches the app's wheels from a package index that its administrator has configured.",
+    )
     UNPACKING_PACKAGES = "UnpackingPackages", "The hub unpacks the app's packages for the aggregator."
     PACKAGES_MISSING = (
         "PackagesMissing",
@@ -268,7 +271,7 @@ class TrainingReason(Documented):
     )
     STORAGE_FULL = (
         "StorageFull",
-        "The disk for journal or model is full; the training waits for space. Enlarge the claim, or delete "
+        "The disk for journal or model is full; the training waits for space. Enlarge the PVC, or delete "
         "old models.",
     )
     STORAGE_UNAVAILABLE = (
@@ -403,7 +406,7 @@ class ModelServiceReason(Documented):
     STARTING = "Starting", "The first pods are starting."
     REPAIRING = "Repairing", "An object of the service was deleted, and the hub creates it again."
     PODS_FAIL = "PodsFail", "Pods cannot start; see the message. Older pods continue to answer."
-    IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The hub's operator does not allow the image."
+    IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The hub administrator does not allow the image."
     STORE_UNUSABLE = "StoreUnusable", "Pods cannot read the store of the model."
     NAME_TAKEN = "NameTaken", "An object with the service's name exists and does not belong to Hanse."
     NOT_ADMITTED = "NotAdmitted", "The API server rejects an object of the service; see the message."

@@ -97,8 +97,8 @@ class Release(ApiModel):
     replies_per_round: Annotated[
         Annotated[int, Field(ge=1, le=10_000)] | None,
         Doc(
-            "bounds a training that needs an approval: the app may answer this many messages for each round "
-            f"that the owner saw, and {SPARE_REPLIES} more. Without it, {REPLIES_PER_ROUND}.",
+            "bounds a training that needs an approval: the app may answer this many messages for each "
+            f"round that the owner saw, and {SPARE_REPLIES} more. Defaults to {REPLIES_PER_ROUND}.",
             _ANY,
         ),
     ] = None
@@ -144,16 +144,16 @@ class Release(ApiModel):
         _Positive | None,
         Doc(
             "is the same limit for all arrays of integers and booleans, such as BatchNorm's counters of "
-            "batches. Without it, they are clipped to clipNorm, separately from the floats.",
+            "batches. If unset, they are clipped to clipNorm, separately from the floats.",
             _ANY,
         ),
     ] = None
     epsilon: Annotated[
         _Positive | None,
         Doc(
-            "is the most that one training spends of a private dataset's budget; without it, all. On such a "
-            "dataset, clipNorm (default: 0.1) limits the change of each copy, or for a reviewed trainer of "
-            "each person. Other datasets are refused.",
+            "is the most that one training spends of a private dataset's budget. Defaults to the whole "
+            "budget. On such a dataset, clipNorm (default: 0.1) limits the change of each copy of the app "
+            "(sample-and-aggregate) or of each person (DP-SGD). Other datasets are refused.",
             _ANY,
         ),
     ] = None

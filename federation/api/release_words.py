@@ -23,15 +23,16 @@ NOTICES: Mapping[str, str] = {
     ),
     api.Notice.COUNTERS_UNCHANGED: "integer arrays, such as counters, do not change on a private dataset",
     api.Notice.ROUNDED: "most values of an update are unchanged after release.roundTo",
-    api.Notice.METRICS_WITHHELD: "the release withholds all metrics",
-    api.Notice.METRICS_POSTPONED: "the release withholds all metrics until the last round",
+    api.Notice.METRICS_WITHHELD: "the egress policy withholds all metrics",
+    api.Notice.METRICS_POSTPONED: "the egress policy withholds all metrics until the last round",
     api.Notice.PRIVATE_METRICS_WITHHELD: (
         "no metric leaves, because the dataset's spec.privacy.metrics lists none, or none of "
         "release.metricNames"
     ),
     api.Notice.PRIVATE_METRICS_POSTPONED: "the dataset is private, and metrics leave only in the last round",
     api.Notice.METRICS_NEED_ROUNDS: (
-        "the release withholds all metrics, because the training states no last round (num-server-rounds)"
+        "the egress policy withholds all metrics, because the training states no last round "
+        "(num-server-rounds)"
     ),
     api.Notice.METRICS_UNLISTED: "no metric leaves, because the app reports none of release.metricNames",
     api.Notice.QUERY_FILTERED: "replies to queries keep only the numbers in release.metricNames",
@@ -39,11 +40,12 @@ NOTICES: Mapping[str, str] = {
         "the owner's knownMembers lets metrics leave only in the last round that the training states"
     ),
     api.Notice.FILTERED_UNDER_MASKS: (
-        "the release clips, rounds or filters arrays, and masks hide how much that changes averages and sums"
+        "the egress policy clips, rounds or filters arrays, and secure aggregation hides how much that "
+        "changes averages and sums"
     ),
     api.Notice.VALUES_DROPPED: (
-        "masks drop the app's lists, config records or arrays of evaluations; to add up counts, return them "
-        "as arrays in replies to a query"
+        "secure aggregation drops the app's lists, config records or arrays of evaluations; to add up "
+        "counts, return them as arrays in replies to a query"
     ),
 }
 """What each word of a gate means for the data scientist. Words of a later version are ignored."""

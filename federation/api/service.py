@@ -49,8 +49,8 @@ class ServedModel(ApiModel):
     version: Annotated[
         Version | None,
         Doc(
-            "is a model of the training by the last part of its URL, such as 20; without it, the newest one "
-            "of a completed training. Name an earlier version to return to it.",
+            "is a model of the training by the last part of its URL, such as 20. Defaults to the newest "
+            "model of a completed training. Name an earlier version to return to it.",
             _ANY,
         ),
     ] = None
@@ -83,11 +83,11 @@ class Replicas(ApiModel):
     minimum: Annotated[
         int,
         Field(ge=1, le=1000),
-        Doc("is the least number of pods. With one, a failed node interrupts the service.", _ANY),
+        Doc("is the minimum number of pods. With one, a failed node interrupts the service.", _ANY),
     ] = 1
     maximum: Annotated[
         Annotated[int, Field(ge=1, le=1000)] | None,
-        Doc("is the largest number of pods; without it, the number is always minimum.", _ANY),
+        Doc("is the maximum number of pods. Defaults to minimum, which disables autoscaling.", _ANY),
     ] = None
     cpu_utilization: Annotated[
         int,
@@ -115,8 +115,8 @@ class Rollout(ApiModel):
     mode: Annotated[
         training.MetricMode | None,
         Doc(
-            "specifies whether large or small values are better. Without it, the training's "
-            "spec.model.keep decides if it names this metric, and otherwise the metric's name.",
+            "specifies whether large or small values are better. If unset, the training's spec.model.keep "
+            "decides if it names this metric, and otherwise the metric's name.",
             _ANY,
         ),
     ] = None
@@ -159,13 +159,15 @@ class Step(ApiModel):
         Image,
         Doc(
             "is the container image. It listens at port 8080 and has a model named `before` or `after`. The "
-            "hub's operator decides which images are allowed.",
+            "hub administrator decides which images are allowed.",
             _ANY,
         ),
     ]
-    replicas: Annotated[Replicas, Doc("has the number of pods.", _ANY)] = Replicas()
+    replicas: Annotated[Replicas, Doc("configures the number of pods and their autoscaling.", _ANY)] = (
+        Replicas()
+    )
     resources: Annotated[
-        training.Resources, Doc("are the resources of each pod; without them, small ones.", _ANY)
+        training.Resources, Doc("are the resources of each pod. Defaults to small amounts.", _ANY)
     ] = training.Resources()
 
 
@@ -211,25 +213,28 @@ class ModelServiceSpec(ApiModel):
         ),
     ] = None
     rollout: Annotated[
-        Rollout | None, Doc("specifies when a newer model replaces the older one; without it, always.", _ANY)
+        Rollout | None,
+        Doc("specifies when a newer model replaces the older one. If unset, it always does.", _ANY),
     ] = None
-    replicas: Annotated[Replicas, Doc("has the number of pods.", _ANY)] = Replicas()
+    replicas: Annotated[Replicas, Doc("configures the number of pods and their autoscaling.", _ANY)] = (
+        Replicas()
+    )
     resources: Annotated[
-        training.Resources, Doc("are the resources of each pod; without them, small ones.", _ANY)
+        training.Resources, Doc("are the resources of each pod. Defaults to small amounts.", _ANY)
     ] = training.Resources()
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, which has the app's packages; without it, that of the training's "
-            "aggregator. The hub's operator decides which images are allowed.",
+            "is the container image, which has the app's packages. Defaults to the image of the training's "
+            "aggregator. The hub administrator decides which images are allowed.",
             _ANY,
         ),
     ] = None
     predictor: Annotated[
         Annotated[str, Field(min_length=3, max_length=256, pattern=meta.MODULE_PATTERN)] | None,
         Doc(
-            "is the app's function that answers, as module:function; without it, the one that the app names "
-            "in its pyproject.toml. An app that is installed in the image needs it.",
+            "is the app's function that answers, as module:function. Defaults to the function that the app "
+            "names in its pyproject.toml. An app that is installed in the image needs it.",
             _ANY,
         ),
     ] = None
@@ -238,7 +243,11 @@ class ModelServiceSpec(ApiModel):
     ] = Steps()
     tls: Annotated[
         Tls | None,
-        Doc("makes the pods use HTTPS and require client certificates; without it, they use HTTP.", _ANY),
+        Doc(
+            "makes the pods use mutual TLS (mTLS), so that callers need a client certificate. If unset, "
+            "they use HTTP.",
+            _ANY,
+        ),
     ] = None
     allowed_namespaces: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=63, pattern=NAMESPACE_PATTERN)], ...],
@@ -274,7 +283,7 @@ class ModelInService(ApiModel):
     ] = None
     package_claim: Annotated[
         meta.ShortText | None,
-        Doc("is the claim with its app's wheels and files, if the app brings any.", Change.BY_HUB),
+        Doc("is the PVC with its app's wheels and files, if the app brings any.", Change.BY_HUB),
     ] = None
     metrics: Annotated[
         dict[str, Annotated[str, Field(max_length=32)]],

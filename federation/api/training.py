@@ -141,7 +141,8 @@ class ImageSource(ApiModel):
     server_app: Annotated[
         Annotated[str, Field(max_length=512, pattern=meta.MODULE_PATTERN)] | None,
         Doc(
-            "is the ServerApp as module:attribute; without it spec.strategy makes one.", Change.UNTIL_STARTED
+            "is the ServerApp as module:attribute. If unset, spec.strategy defines the ServerApp.",
+            Change.UNTIL_STARTED,
         ),
     ] = None
 
@@ -152,7 +153,7 @@ class OciSource(ApiModel):
     reference: Annotated[
         str,
         Field(min_length=1, max_length=1024),
-        Doc("has no use.", Change.UNTIL_STARTED),
+        Doc("is unused.", Change.UNTIL_STARTED),
     ]
 
 
@@ -172,7 +173,7 @@ class AppSource(ApiModel):
     oci: Annotated[
         OciSource | None,
         Doc(
-            "has no use, and the hub does not accept a training that sets it. Use configMap or image.",
+            "is not supported, and the hub does not accept a training that sets it. Use configMap or image.",
             Change.UNTIL_STARTED,
         ),
     ] = None
@@ -199,7 +200,8 @@ class App(ApiModel):
     digest: Annotated[
         meta.Digest | None,
         Doc(
-            "is the SHA-256 that the packed app must have; without it, any. status.app.digest has the app's.",
+            "is the SHA-256 that the packed app must have. If unset, any digest is accepted. "
+            "status.app.digest has the app's.",
             Change.UNTIL_STARTED,
         ),
     ] = None
@@ -288,9 +290,9 @@ class Clusters(ApiModel):
     train_only: Annotated[
         meta.DnsLabel | None,
         Doc(
-            "is the one cluster that gets the app's Train messages; without it, all do. The other clusters "
-            "answer queries, and receive this cluster's own model to evaluate it. `hanse report --compare` "
-            "sets it.",
+            "is the one cluster that gets the app's Train messages. If unset, all clusters get them. The "
+            "other clusters answer queries, and evaluate this cluster's model, its local-only baseline. "
+            "`hanse report --compare` sets it.",
             Change.NEVER,
         ),
     ] = None
@@ -307,8 +309,8 @@ class Round(ApiModel):
     deadline_from: Annotated[
         DeadlineFrom | None,
         Doc(
-            "specifies when deadlineSeconds begins; without it, Sending. With DownloadEnd it begins for each "
-            "cluster when its download ends or stalls. The app's own timeout and graceSeconds still "
+            "specifies when deadlineSeconds begins. Defaults to Sending. With DownloadEnd it begins for "
+            "each cluster when its download ends or stalls. The app's own timeout and graceSeconds still "
             "apply.",
             Change.NEXT_ROUND,
         ),
@@ -316,7 +318,7 @@ class Round(ApiModel):
     minimum_fraction: Annotated[
         meta.Fraction,
         Doc(
-            "is the part of the asked clusters that must reply before the deadline, as a decimal number "
+            "is the fraction of the asked clusters that must reply before the deadline, as a decimal number "
             "from 0 to 1. clusters.minimum applies as well.",
             Change.NEXT_ROUND,
         ),
@@ -324,8 +326,8 @@ class Round(ApiModel):
     grace_seconds: Annotated[
         Annotated[int, Field(ge=0, le=LONGEST_ROUND_SECONDS)] | None,
         Doc(
-            "is how long a round waits for more replies once it has enough (clusters.minimum and "
-            "minimumFraction), in seconds; without it, until the deadline.",
+            "is how long a round waits for stragglers once it has enough replies (clusters.minimum and "
+            "minimumFraction), in seconds. If unset, it waits until the deadline.",
             Change.NEXT_ROUND,
         ),
     ] = None
@@ -341,9 +343,8 @@ class Round(ApiModel):
     late_replies: Annotated[
         LateReplies,
         Doc(
-            "specifies what happens to replies that arrive after the end of their round. With "
-            "NextRound a slow cluster finishes the training message that is on its way. With Discard its "
-            "download stops.",
+            "specifies what happens to replies that arrive after the end of their round. With NextRound, a "
+            "straggler finishes the training message that is on its way. With Discard, its download stops.",
             Change.NEXT_ROUND,
         ),
     ] = LateReplies.DISCARD
@@ -370,8 +371,8 @@ class Client(ApiModel):
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, best by its digest as NAME@sha256:..., which owners' policies can "
-            "require; without it, the image of the edge's version of Hanse.",
+            "is the container image, preferably by digest as NAME@sha256:..., which owners' policies can "
+            "require. Defaults to the image of the edge's version of Hanse.",
             Change.NEVER,
         ),
     ] = None
@@ -379,7 +380,7 @@ class Client(ApiModel):
         Resources,
         Doc(
             "are the resources of the client on each edge. A change replaces a client that has not started "
-            "yet, or that runs under a rule with `release`.",
+            "yet, or that runs under an egress policy (`release`).",
             Change.NEXT_START,
         ),
     ] = Resources()
@@ -459,9 +460,15 @@ class ServerData(ApiModel):
             Change.NEVER,
         ),
     ] = None
-    config_map: Annotated[DataConfigMap | None, Doc("has the files on a cluster.", Change.NEVER)] = None
+    config_map: Annotated[
+        DataConfigMap | None, Doc("holds the files when the training runs on a cluster.", Change.NEVER)
+    ] = None
     persistent_volume_claim: Annotated[
-        DataClaim | None, Doc("has the files on a cluster. It cannot be a claim for models.", Change.NEVER)
+        DataClaim | None,
+        Doc(
+            "holds the files when the training runs on a cluster. It cannot be a PVC for models.",
+            Change.NEVER,
+        ),
     ] = None
 
 
@@ -471,8 +478,8 @@ class Server(ApiModel):
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, best by its digest as NAME@sha256:...; the hub's operator must allow "
-            "it. Without it, the hub's image.",
+            "is the container image, preferably by digest as NAME@sha256:...; the hub administrator must "
+            "allow it. Defaults to the hub's image.",
             Change.NEVER,
         ),
     ] = None
@@ -550,7 +557,10 @@ class FirstModel(ApiModel):
     ] = None
     sha256: Annotated[
         meta.Sha256 | None,
-        Doc("is the SHA-256 that the safetensors file must have; without it, any.", Change.NEVER),
+        Doc(
+            "is the SHA-256 that the safetensors file must have. If unset, any digest is accepted.",
+            Change.NEVER,
+        ),
     ] = None
 
 
@@ -590,7 +600,7 @@ class ModelOutput(ApiModel):
         Doc(
             "is where models are stored: pvc://CLAIM, s3://BUCKET/PREFIX, the URL of another storage that "
             "fsspec supports and whose package is in the aggregator's image, or file:// in simulations. "
-            "Without it, the hub's own store.",
+            "Defaults to the hub's own store.",
             Change.NEVER,
         ),
     ] = None
@@ -598,9 +608,9 @@ class ModelOutput(ApiModel):
         Annotated[str, Field(max_length=512, pattern=r"^https?://[^\s/?#@]+/?$")] | None,
         Doc(
             "is the URL of S3-compatible storage, for example https://10.0.0.5:9000. It takes precedence "
-            "over AWS_ENDPOINT_URL of the Secret; without either, it is Amazon's. With an IP address, which"
-            " must not be a Service's, the aggregator can connect only to this address and the hub; "
-            "otherwise it can connect to any address.",
+            "over AWS_ENDPOINT_URL of the Secret. If neither is set, Hanse uses Amazon S3. With an IP "
+            "address, which must not be a Service's, the aggregator can connect only to this address and "
+            "the hub; otherwise it can connect to any address.",
             Change.NEVER,
         ),
     ] = None
@@ -625,17 +635,22 @@ class ModelOutput(ApiModel):
     first: Annotated[
         FirstModel | None,
         Field(alias="from"),
-        Doc("is the model with which the training starts; without it, the app's own.", Change.NEVER),
+        Doc(
+            "is the model with which the training starts. Defaults to the app's initial model.", Change.NEVER
+        ),
     ] = None
     keep: Annotated[
         BestRound | None,
-        Doc("stores the model of the best round; without it, that of the last one.", Change.NEVER),
+        Doc(
+            "stores the model of the best round. If unset, the model of the last round is stored.",
+            Change.NEVER,
+        ),
     ] = None
     stop_after_rounds_without_gain: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
         Doc(
-            "ends the training after this many evaluated rounds that were not better than the best one "
-            "before them.",
+            "enables early stopping, and is its patience: the training ends after this many evaluated "
+            "rounds that were not better than the best one before them.",
             Change.NEVER,
         ),
     ] = None
@@ -658,13 +673,13 @@ class MlflowTracking(ApiModel):
     ]
     experiment: Annotated[
         Annotated[str, Field(min_length=1, max_length=256)] | None,
-        Doc("is the experiment's name; without it, the training's namespace.", Change.ANY_TIME),
+        Doc("is the experiment's name. Defaults to the training's namespace.", Change.ANY_TIME),
     ] = None
     registered_model: Annotated[
         Annotated[str, Field(min_length=1, max_length=256, pattern=r"^[^/:]+$")] | None,
         Doc(
-            "is the name under which the model is registered as a version; without it, NAMESPACE.NAME of the "
-            "training.",
+            "is the name under which the model is registered as a version. Defaults to NAMESPACE.NAME of "
+            "the training.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -693,15 +708,19 @@ class UpdateChecks(ApiModel):
         meta.DecimalText | None,
         Doc(
             "is the largest allowed L2 norm of the difference between an update and the model that was "
-            "sent, as a decimal number; without it, the norm is not checked.",
+            "sent, as a decimal number. If unset, the norm is not checked.",
             Change.NEXT_START,
         ),
     ] = None
     maximum_update_bytes: Annotated[
-        int, Field(ge=1, le=2**40), Doc("is the most bytes of arrays in one reply.", Change.NEXT_START)
+        int,
+        Field(ge=1, le=2**40),
+        Doc("is the maximum size of the arrays in one reply, in bytes.", Change.NEXT_START),
     ] = 2 * GIB
     maximum_examples: Annotated[
-        int, Field(ge=1, le=2**53), Doc("is the most examples that a reply may report.", Change.NEXT_START)
+        int,
+        Field(ge=1, le=2**53),
+        Doc("is the maximum number of examples that a reply may report.", Change.NEXT_START),
     ] = 2**40
     structure: Annotated[
         Structure,
@@ -767,13 +786,13 @@ class Privacy(ApiModel):
     secure_aggregation: Annotated[
         SecureAggregation | None,
         Doc(
-            "makes the gates add random masks to their updates, which cancel in the sum. "
-            "So the hub learns only the average of the model's "
-            "arrays, and the sum of other arrays and of those in replies to queries. The members are "
-            f"the {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS} clusters that are connected at the start. All get "
-            "the same model and config. Updates are weighted by each dataset's spec.declare.examples. That "
-            "count and metrics are not masked. A value takes 8 bytes; in float32 arrays of 16,384 values or "
-            "more it takes 4, and may change by 64 in a round.",
+            "enables secure aggregation: the gates add random masks to their updates, which cancel in the "
+            "sum. So the hub learns only the average of the model's arrays, and the sum of other arrays "
+            f"and of those in replies to queries. The members are the {MINIMUM_MEMBERS} to "
+            f"{MAXIMUM_MEMBERS} clusters that are connected at the start. All get the same model and "
+            "config. Updates are weighted by each dataset's spec.declare.examples. That count and metrics "
+            "are not masked. A value takes 8 bytes; in float32 arrays of 16,384 values or more it takes 4, "
+            "and may change by 64 in a round.",
             Change.NEVER,
         ),
     ] = None
@@ -785,12 +804,12 @@ class Communication(ApiModel):
     maximum_message_bytes: Annotated[
         int,
         Field(ge=65_536, le=2**40),
-        Doc("is the most bytes of one message in either direction.", Change.NEXT_START),
+        Doc("is the maximum size of one message in either direction, in bytes.", Change.NEXT_START),
     ] = 4 * GIB
     encoding: Annotated[
         Encoding | None,
         Doc(
-            "specifies when arrays of 64 KiB or more travel as exact differences; without it, Auto. Auto "
+            "specifies when arrays of 64 KiB or more travel as exact differences. Defaults to Auto. Auto "
             "measures each link, and uses them below 500 Mbit/s, but not in simulations. The model is the "
             "same. Older clients, and gates with filters, noise or secure aggregation, use Plain.",
             Change.NEXT_START,
@@ -800,7 +819,7 @@ class Communication(ApiModel):
         UpdatePrecision | None,
         Doc(
             "specifies whether clients round float arrays of 64 KiB or more, which makes their differences "
-            "smaller; without it, Exact. A value moves by at most 1/32 of the root mean square of its "
+            "smaller. Defaults to Exact. A value moves by at most 1/32 of the root mean square of its "
             "array's change. Older clients, and those whose gates filter or add noise, do not round.",
             Change.NEVER,
         ),
@@ -888,7 +907,7 @@ class FederatedTrainingSpec(ApiModel):
         ),
         Rule(
             "!has(self.confidential) || (has(self.model.store) && self.model.store.startsWith('s3://'))",
-            "a confidential aggregator cannot write to a claim; set it to s3://BUCKET",
+            "a confidential aggregator cannot write to a PVC; set it to s3://BUCKET",
             ".model.store",
         ),
         Rule(
@@ -936,7 +955,9 @@ class FederatedTrainingSpec(ApiModel):
     round: Annotated[
         Round, Doc("specifies how long a round waits, and for how many clusters.", Change.NEXT_ROUND)
     ] = Round()
-    client: Annotated[Client, Doc("is the process beside the data.", Change.NEXT_START)] = Client()
+    client: Annotated[
+        Client, Doc("configures the process that runs the ClientApp at each edge.", Change.NEXT_START)
+    ] = Client()
     server: Annotated[Server, Doc("is the training's aggregator.", Change.NEXT_START)] = Server()
     model: Annotated[ModelOutput, Doc("specifies which model is stored, and where.", Change.NEXT_ROUND)] = (
         ModelOutput()
@@ -983,9 +1004,9 @@ class FederatedTrainingSpec(ApiModel):
     active_deadline_seconds: Annotated[
         Annotated[int, Field(ge=1, le=2**31 - 1)] | None,
         Doc(
-            "is how many seconds the training may take, waits included; without it, no limit. Then it stores "
-            "the model of its last round, unless it waits, and fails. As with a Job, the time begins again "
-            "after a suspension.",
+            "is how many seconds the training may take, waits included. Defaults to no limit. At the "
+            "deadline, it stores the model of its last round, unless it waits, and fails. As with a Job, "
+            "the time begins again after a suspension.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -993,7 +1014,8 @@ class FederatedTrainingSpec(ApiModel):
         Annotated[int, Field(ge=1, le=2**31 - 1)] | None,
         Doc(
             "is how many seconds the training may wait for its first round, for example for approvals or "
-            "slots; without it, no limit. Then it fails. The time begins again after a suspension.",
+            "slots. Defaults to no limit. At the deadline, it fails. The time begins again after a "
+            "suspension.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -1001,9 +1023,9 @@ class FederatedTrainingSpec(ApiModel):
         Annotated[int, Field(ge=0, le=2**31 - 1)] | None,
         Doc(
             (
-                "is how many seconds after its end the training is deleted, but not its models; without it, "
-                "never, unless the hub has the setting finished_trainings_kept. "
-                "With retrainPolicy OnChange the object stays, and only what belongs to it is deleted."
+                "is how many seconds after its end the training is deleted, but not its models. If unset, "
+                "it is never deleted, unless the hub has the setting finished_trainings_kept. With "
+                "retrainPolicy OnChange the object stays, and only what belongs to it is deleted."
             ),
             Change.ANY_TIME,
         ),
@@ -1011,12 +1033,11 @@ class FederatedTrainingSpec(ApiModel):
     retrain_policy: Annotated[
         RetrainPolicy | None,
         Doc(
-            "specifies whether a training that has ended trains again when its spec changes; without it, "
+            "specifies whether a training that has ended trains again when its spec changes. Defaults to "
             "Never. With OnChange, it stores another version of its model, and every field can change after "
             "the end. Changes of suspend, purpose, tracking, retry, the two deadlines and "
-            "ttlSecondsAfterFinished "
-            "do not count, nor do changes made before OnChange was set. Use it with GitOps tools, which "
-            "would create a deleted object again.",
+            "ttlSecondsAfterFinished do not count, nor do changes made before OnChange was set. Use it with "
+            "GitOps tools, which would create a deleted object again.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -1161,7 +1182,7 @@ class ModelStatus(StatusModel):
 class PackageStoreStatus(StatusModel):
     """Where the hub keeps the wheels and files of an app."""
 
-    claim: Annotated[meta.ShortText, Doc("is the claim in the training's namespace.", Change.BY_HUB)]
+    claim: Annotated[meta.ShortText, Doc("is the PVC in the training's namespace.", Change.BY_HUB)]
     image: Annotated[
         Annotated[str, Field(max_length=1024)],
         Doc("is the image of the pod through which `hanse apply` uploads.", Change.BY_HUB),
@@ -1169,12 +1190,17 @@ class PackageStoreStatus(StatusModel):
     processors: Annotated[
         tuple[meta.Word, ...],
         Field(max_length=8),
-        meta.atomic("are those of the hub, which comes first, and of the selected clusters.", Change.BY_HUB),
+        meta.atomic(
+            "are the CPU architectures of the hub, which comes first, and of the selected clusters.",
+            Change.BY_HUB,
+        ),
     ] = ()
     pythons: Annotated[
         tuple[meta.ShortText, ...],
         Field(max_length=8),
-        meta.atomic("are those of the images of the hub and of the selected clusters.", Change.BY_HUB),
+        meta.atomic(
+            "are the Python versions in the images of the hub and of the selected clusters.", Change.BY_HUB
+        ),
     ] = ()
 
 

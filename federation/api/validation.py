@@ -112,7 +112,9 @@ def _resource(document: Mapping[str, Any], source: str, kind: str, name: str) ->
     version = document.get("apiVersion")
     expected = f"expected {', '.join(resources.KINDS)} of {meta.API_VERSION}, Namespace or ConfigMap of v1"
     if not kind:
-        raise UnknownKind(source, "", name, "", f"is no Kubernetes object, since it has no kind; {expected}")
+        raise UnknownKind(
+            source, "", name, "", f"is not a Kubernetes object, since it has no kind; {expected}"
+        )
     if kind not in resources.KINDS:
         hint = checking.nearest(kind, resources.KINDS)
         raise UnknownKind(

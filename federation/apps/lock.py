@@ -366,7 +366,7 @@ def _package(row: Mapping[str, Any], machines: tuple[str, ...]) -> Package:
         _blob(wheel, _text(wheel, "name", _WHEEL_NAME)) for wheel in _rows(row, "wheels", MAXIMUM_WHEELS)
     )
     if not machines or not wheels:
-        raise ValueError(f"{name} has no wheel, or a marker that names none of the lock's processors")
+        raise ValueError(f"{name} has no wheel, or a marker that names none of the lock's architectures")
     for wheel in wheels:
         if wheel.name.count(".") > 24:  # the number of tags is the product of the counts in three parts
             raise ValueError(f"a wheel of {name} has too many tags")

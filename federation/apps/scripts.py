@@ -84,7 +84,9 @@ class Command:
                     "client to spec.nodeConfig of the EdgeDataset"
                 )
             if offset and not isinstance(values[name], int):
-                raise errors.InvalidProject(f"`{self.text}` in {TABLE} adds to {name}, which is no integer")
+                raise errors.InvalidProject(
+                    f"`{self.text}` in {TABLE} adds to {name}, which is not an integer"
+                )
             return str(values[name] + int(offset) if offset else values[name])
 
         return dataclasses.replace(

@@ -190,7 +190,9 @@ class Member:
     def _check_members(self, members: tuple[messages.Identity, ...]) -> int:
         """Return the gate's own position."""
         if (own_identity := self.introduce()) not in members:
-            raise StepRefusedError("this gate is no member: it came after the start, or has lost its state")
+            raise StepRefusedError(
+                "this gate is not a member: it came after the start, or has lost its state"
+            )
         if self.memory.members:
             if members != self.memory.members:
                 raise StepRefusedError(

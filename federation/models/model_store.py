@@ -418,7 +418,7 @@ def _scheme(url: str) -> str:
             url, "a file URL has three slashes and an absolute path: file:///var/lib/hanse/models"
         )
     if parts.scheme == "pvc":
-        raise InvalidStoreError(url, "a claim is for clusters; here leave spec.model.store out")
+        raise InvalidStoreError(url, "a PVC is for clusters; here leave spec.model.store out")
     if parts.scheme == "s3" and not parts.netloc:
         raise InvalidStoreError(url, "name a bucket: s3://BUCKET/PREFIX")
     return parts.scheme

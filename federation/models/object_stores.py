@@ -209,7 +209,7 @@ def _endpoint(url: str) -> str:
     except ValueError:
         host, parts = None, urllib.parse.urlsplit("")
     if parts.scheme not in ("http", "https") or not host or parts.username is not None or parts.query:
-        raise Incomplete("the endpoint is no URL like https://s3.example.org:9000")
+        raise Incomplete("the endpoint is not a URL like https://s3.example.org:9000")
     return url.rstrip("/")
 
 

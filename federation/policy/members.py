@@ -80,7 +80,7 @@ def known_keys(config_maps: Mapping[str, Mapping[str, str]], known_members: int)
     fingerprints = {name: text.lstrip("\ufeff").strip().lower() for name, text in sorted(entries.items())}
     for name, fingerprint in fingerprints.items():
         if not _KEY.fullmatch(fingerprint):
-            raise ValueError(f"entry {name} of its ConfigMap {gate_terms.KNOWN_MEMBERS} is no key")
+            raise ValueError(f"entry {name} of its ConfigMap {gate_terms.KNOWN_MEMBERS} is not a key")
     keys = tuple(sorted(set(fingerprints.values())))
     if len(keys) < known_members - 1:
         raise ValueError(

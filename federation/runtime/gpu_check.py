@@ -96,7 +96,7 @@ def check_torch(driver: Driver) -> None:
     except Exception:  # there is none, or the app's own import reports the error
         return
     if cuda is None:
-        raise Unusable(f"{name} is a build for processors; give the app a build for CUDA, or ask for no GPU")
+        raise Unusable(f"{name} is a CPU-only build; give the app a build for CUDA, or ask for no GPU")
     if int(cuda.split(".")[0]) > driver.cuda[0]:  # a newer minor version runs on an older driver
         raise Unusable(
             f"{name} needs CUDA {cuda}, and the edge's driver has {driver.cuda[0]}.{driver.cuda[1]}; "

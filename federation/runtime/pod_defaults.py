@@ -94,7 +94,7 @@ class PodDefaults(_Model):
     def _check_keys(cls, entries: dict[str, str], field: pydantic.ValidationInfo) -> dict[str, str]:
         for key in entries:
             if not meta.is_label(key, ""):
-                raise ValueError(f"{key!r} is no valid key")
+                raise ValueError(f"{key!r} is not a valid key")
             is_reserved = key in _RESERVED_KEYS or key.partition("/")[0].endswith(_RESERVED_DOMAINS)
             if is_reserved and field.field_name != "node_selector":
                 raise ValueError(f"Hanse sets {key} itself; leave it out")

@@ -277,8 +277,8 @@ def _waiting(pod: Object, waiting: Object, events: Sequence[Object]) -> State:
             )
         return Waiting(
             VOLUME_NOT_MOUNTED,
-            f"A volume cannot be mounted: {_shorten(str(mount.get('message') or ''))} Check that the claim "
-            "or path of the dataset exists on this cluster.",
+            f"A volume cannot be mounted: {_shorten(str(mount.get('message') or ''))} Check that the PVC or "
+            "path of the dataset exists on this cluster.",
         )
     sandbox = _last(events, {"FailedCreatePodSandBox"})
     if sandbox is not None:
@@ -438,7 +438,7 @@ def _requests(pod: Object) -> Mapping[str, str]:
 
 def _claim_step(labels: Mapping[str, str]) -> str:
     if labels.get("app.kubernetes.io/component") == "aggregator":
-        return "The hub creates its own claim for models again. Create any other claim yourself."
+        return "The hub creates its own PVC for models again. Create any other PVC yourself."
     return "Create it, or correct the dataset that names it."
 
 
@@ -450,12 +450,12 @@ def _unschedulable(message: str, requests: Mapping[str, str], labels: Mapping[st
     if match:
         return Waiting(
             VOLUME_NOT_MOUNTED,
-            f"The claim {match[1]} does not exist on this cluster. {_claim_step(labels)}",
+            f"The PVC {match[1]} does not exist on this cluster. {_claim_step(labels)}",
             lacks_claim=True,
         )
     if "unbound immediate PersistentVolumeClaims" in message:
         return Waiting(
-            VOLUME_NOT_MOUNTED, "A claim of the pod is not bound to a volume. Check the claim's Events."
+            VOLUME_NOT_MOUNTED, "A PVC of the pod is not bound to a volume. Check the PVC's Events."
         )
     if _VOLUME_ELSEWHERE.search(message):
         return Waiting(UNSCHEDULABLE, f"{_volume_step(message)} The scheduler says: {_shorten(message)}")
@@ -486,8 +486,8 @@ def _volume_step(message: str) -> str:
         return "A volume of the pod is tied to a node that is drained or lost. It starts when that is back."
     return (
         "A volume of the pod is in a zone, or on a node, that lacks what the pod asks for, such as a GPU. "
-        "Wait if it is only in use. Otherwise add such a node there, or create the claim again in a zone "
-        "that has one."
+        "Wait if it is only in use. Otherwise add such a node there, or create the PVC again in a zone that "
+        "has one."
     )
 
 
@@ -502,11 +502,11 @@ def _admission(message: str) -> str:
     elif re.search(r"(maximum|minimum) \S+ usage per|limit to request ratio", message):
         step = "Change the training's resources to fit the namespace's LimitRange, or have that changed."
     elif "PodSecurity" in message:
-        step = "A volume or setting breaks the namespace's Pod Security level; a claim is always allowed."
+        step = "A volume or setting breaks the namespace's Pod Security level; a PVC is always allowed."
     elif "serviceaccount" in message:
         step = "Create the service account, or name another."
     else:
-        step = "Ask the cluster's operator."
+        step = "Ask the cluster administrator."
     return f"The cluster does not admit the pod: {_shorten(message)} {step}"
 
 

@@ -94,7 +94,7 @@ OPENSHIFT = "security.openshift.io/v1"
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Platform:
-    """The cluster's features, and its operator's settings for all pods.
+    """The cluster's features, and its administrator's settings for all pods.
 
     assigns_users: the API server chooses the numeric user and groups of each pod.
     restarts_in_place: a container may define after which exit codes it restarts (Kubernetes 1.34 and later).

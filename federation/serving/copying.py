@@ -125,7 +125,7 @@ class _Request(socketserver.BaseRequestHandler):
         except _BROKEN_TRANSFER:
             pass  # the receiver asks again
         except OSError as error:
-            self.server.failure = f"the model or its packages cannot be read from their claim: {error}"
+            self.server.failure = f"the model or its packages cannot be read from their PVC: {error}"
             self.server.shutdown()
 
 
@@ -226,7 +226,7 @@ def _check_member(member: tarfile.TarInfo, to: pathlib.Path) -> tarfile.TarInfo:
     if not (stays_inside and is_ordinary):
         raise NotCopied(
             f"the model's source has sent {member.name!r}, which is a special file or leads out of the "
-            "copy; remove it from the claim"
+            "copy; remove it from the PVC"
         )
     member.mode &= 0o755
     member.uid, member.gid, member.uname, member.gname = os.getuid(), os.getgid(), "", ""

@@ -362,7 +362,7 @@ def _from_bytes(name: str, data_type: str, data: bytes) -> Values:
     dtype = DATA_TYPES[data_type].newbyteorder("<")
     if len(data) % dtype.itemsize:
         raise InvalidRequest(
-            f"input {name} has {len(data)} bytes, which are no whole number of {data_type} values"
+            f"input {name} has {len(data)} bytes, which are not a whole number of {data_type} values"
         )
     return np.frombuffer(data, dtype).copy()  # predictors may write into their inputs
 

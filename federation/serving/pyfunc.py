@@ -119,7 +119,7 @@ def _tensor(values: Any, declared: protocol.Tensor | None) -> protocol.Values:
     except (OverflowError, TypeError, ValueError) as error:
         raise ValueError(f"input {declared.name}: {error}") from None
     if converted.dtype.kind != "f" and not np.array_equal(converted, array):
-        raise ValueError(f"input {declared.name} has values that are no {declared.data_type}")
+        raise ValueError(f"input {declared.name} has values that are not {declared.data_type}")
     return converted
 
 

@@ -72,7 +72,7 @@ CATALOGUE: Mapping[str, str] = MappingProxyType(
         "retry_seconds": "wait before the next try",
         "delay_seconds": "wait before what the event names",
         "elapsed_seconds": "how long it took",
-        "processor_seconds": "processor time that the process has used",
+        "processor_seconds": "CPU time that the process has used",
         "deadline_seconds": "how long it may take",
         "node_id": "Flower's id of a node",
         "run_id": "Flower's id of a run",

@@ -41,7 +41,7 @@ class Metric:
 LEADER = Metric(
     "hanse_leader",
     Kind.GAUGE,
-    "1 at the leading replica, else 0. Only the leading replica has the other metrics.",
+    "1 at the leader, else 0. Only the leader has the other metrics.",
 )
 CLUSTER_CONNECTED = Metric(
     "hanse_cluster_connected",
@@ -84,11 +84,11 @@ RECONCILE_SECONDS = Metric(
 CLAIM_FREE_BYTES = Metric(
     "hanse_claim_free_bytes",
     Kind.GAUGE,
-    "The free space of a claim for models and journals, while an aggregator uses it.",
+    "The free space of a PVC for models and journals, while an aggregator uses it.",
     ("team", "claim"),
 )
 CLAIM_SIZE_BYTES = Metric(
-    "hanse_claim_size_bytes", Kind.GAUGE, "The size of that claim's file system.", ("team", "claim")
+    "hanse_claim_size_bytes", Kind.GAUGE, "The size of that PVC's file system.", ("team", "claim")
 )
 TRAINING_PHASE = Metric(
     "hanse_training_phase", Kind.GAUGE, "1 for the current phase of the training.", ("training", "phase")

@@ -74,9 +74,8 @@ def find_pinned(candidates: Iterable[x509.Certificate], wanted_pin: str) -> x509
         ):
             return candidate
     raise PinNotFound(
-        f"the hub shows no CA certificate with hash {expected_pin}, "
-        f"only {', '.join(presented_pins) or 'none at all'}; "
-        "compare the hash with the hub's operator"
+        f"the hub shows no CA certificate with hash {expected_pin}, only "
+        f"{', '.join(presented_pins) or 'none at all'}; compare the hash with the hub administrator"
     )
 
 

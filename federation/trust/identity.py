@@ -159,7 +159,7 @@ def parse(uri: str) -> Identity:
     """
     scheme = "spiffe://"
     if not uri.startswith(scheme):
-        raise InvalidIdentity(f"{uri[:300]!r} is no SPIFFE ID: it does not begin with {scheme}")
+        raise InvalidIdentity(f"{uri[:300]!r} is not a SPIFFE ID: it does not begin with {scheme}")
     match uri[len(scheme) :].split("/"):
         case [domain, "coordinator"]:
             return CoordinatorIdentity(domain)

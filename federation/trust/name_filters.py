@@ -82,8 +82,8 @@ async def explain(address: str, server_name: str) -> str:
     domain = server_name.partition(".")[2]
     return (
         f"a firewall, Route or Ingress on the way to {address} refuses the TLS server name {server_name}, "
-        "and this hub is too old to work with its host name alone; ask its operator to upgrade it, or let "
-        f"all names below {domain} pass to {address}"
+        "and this hub is too old to work with its host name alone; ask its administrator to upgrade it, or "
+        f"let all names below {domain} pass to {address}"
     )
 
 

@@ -88,9 +88,9 @@ def not_a_hub(address: str, chain: Sequence[x509.Certificate]) -> str:
         return ""
     issuer = chain[-1].issuer.rfc4514_string()[:200]
     return (
-        f"{address} shows a certificate of {issuer or 'an unnamed issuer'}, which is no hub's. If the "
+        f"{address} shows a certificate of {issuer or 'an unnamed issuer'}, which is not a hub's. If the "
         "address is right, a proxy or firewall on the way opens TLS connections to inspect them: ask your "
-        f"network's operator to let {address} pass without inspection"
+        f"network administrator to let {address} pass without inspection"
     )
 
 

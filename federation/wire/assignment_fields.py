@@ -98,14 +98,14 @@ def check_integer(name: str, number: object) -> str | None:
 
 def check_address(name: str, address: str) -> str | None:
     if address and not addresses.is_host_port(address):
-        return f"{address[:100]!r} is no host:port"
+        return f"{address[:100]!r} is not a host:port"
     return None
 
 
 def check_json_object(name: str, text: str) -> str | None:
     try:
         if text and not isinstance(json.loads(text), dict):
-            return f"{name} is no JSON object"
+            return f"{name} is not a JSON object"
     except (ValueError, RecursionError) as error:
         return f"{name} is not JSON: {error}"
     return None

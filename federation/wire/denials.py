@@ -93,7 +93,7 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     ),
     Reason.EXPELLED: Entry(
         "PERMISSION_DENIED",
-        "cluster {cluster} is expelled from the federation; ask the hub's operator for a new token",
+        "cluster {cluster} is expelled from the federation; ask the hub administrator for a new token",
     ),
     Reason.CERTIFICATE_EXPIRED: Entry(
         "UNAUTHENTICATED", "the certificate of {identity} expired at {expired_at}; connect with a renewed one"
@@ -104,21 +104,21 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     ),
     Reason.TOKEN_MALFORMED: Entry(
         "INVALID_ARGUMENT",
-        "this is no join token, which looks like hanse_<id>.<secret>; copy the whole token",
+        "this is not a join token, which looks like hanse_<id>.<secret>; copy the whole token",
     ),
     Reason.TOKEN_UNKNOWN: Entry(
         "PERMISSION_DENIED",
-        "no such join token at this hub; ask the hub's operator for a new one (hanse token create)",
+        "no such join token at this hub; ask the hub administrator for a new one (hanse token create)",
     ),
     Reason.TOKEN_USED: Entry(
         "PERMISSION_DENIED",
-        "the join token {token_id} was used already; ask the hub's operator for a new one "
-        "(hanse token create)",
+        "the join token {token_id} was used already; ask the hub administrator for a new one (hanse token "
+        "create)",
     ),
     Reason.TOKEN_EXPIRED: Entry(
         "PERMISSION_DENIED",
-        "the join token {token_id} expired at {expired_at}; ask the hub's operator for a new one "
-        "(hanse token create)",
+        "the join token {token_id} expired at {expired_at}; ask the hub administrator for a new one (hanse "
+        "token create)",
     ),
     Reason.TOKEN_FOR_OTHER_CLUSTER: Entry(
         "PERMISSION_DENIED",
@@ -126,16 +126,16 @@ CATALOGUE: Final[dict[Reason, Entry]] = {
     ),
     Reason.KEY_UNKNOWN: Entry(
         "PERMISSION_DENIED",
-        "the hub does not know {cluster} by this key, and there is no token; ask the hub's operator for one "
-        "(hanse token create --cluster {cluster})",
+        "the hub does not know {cluster} by this key, and there is no token; ask the hub administrator for "
+        "one (hanse token create --cluster {cluster})",
     ),
     Reason.CLUSTER_NAME_INVALID: Entry(
         "INVALID_ARGUMENT", "the cluster name is not usable: {detail}; choose another name"
     ),
     Reason.CLUSTER_NAME_TAKEN: Entry(
         "ALREADY_EXISTS",
-        "the name {cluster} is another cluster's, or is kept for one; choose another, or ask the hub's "
-        "operator for a token for this one (hanse token create --cluster {cluster})",
+        "the name {cluster} is another cluster's, or is kept for one; choose another, or ask the hub "
+        "administrator for a token for this one (hanse token create --cluster {cluster})",
     ),
     Reason.CSR_INVALID: Entry(
         "INVALID_ARGUMENT", "the certificate request is not acceptable: {detail}; make a new key and request"

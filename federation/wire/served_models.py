@@ -104,9 +104,9 @@ def from_wire(message: hanse_pb2.ServedModel) -> ServedModel:
     title = f"model service {message.namespace[:63]}/{message.name[:63]}"
     for field in ("namespace", "name", "training", "dataset"):
         if not meta.is_dns_label(getattr(message, field)):
-            raise InvalidServedModel(f"{title}: its {field} is no DNS label")
+            raise InvalidServedModel(f"{title}: its {field} is not a DNS label")
     if not _VERSION.fullmatch(message.version) or len(message.version) > 19:
-        raise InvalidServedModel(f"{title}: {message.version[:40]!r} is no version")
+        raise InvalidServedModel(f"{title}: {message.version[:40]!r} is not a version")
     if message.app_digest and not _DIGEST.fullmatch(message.app_digest):
         raise InvalidServedModel(f"{title}: the app's digest is not sha256: and 64 digits")
     if message.predictor and not _MODULE.fullmatch(message.predictor):

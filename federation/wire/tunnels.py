@@ -59,5 +59,5 @@ def _check(answer: bytes, address: str, proxy: str) -> None:
         raise TunnelRefused(proxies.login_refusal(proxy))
     raise TunnelRefused(
         f"the proxy {addresses.join(*proxies.place(proxy))} does not connect to {address} "
-        f"({status or 'no answer'}); ask its operator to allow this address"
+        f"({status or 'no answer'}); ask its administrator to allow this address"
     )

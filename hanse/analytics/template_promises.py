@@ -42,8 +42,8 @@ _TRUST: Final = (
     "So approve it only for partners whom you would trust with {data}.",
 )
 _PROTECTION: Final = (
-    "Only a private dataset (spec.privacy) protects against such a partner. Secure aggregation and a "
-    "`release` do not."
+    "Only a private dataset (spec.privacy) protects against such a partner. Secure aggregation and an "
+    "egress policy do not."
 )
 _NOT_PRIVATE: Final = {
     "study": "A study cannot use one.",
@@ -77,13 +77,18 @@ _NUMBERS: Final = {
     "comparison": "",
 }
 _FAILS_IF_FILTERED: Final = {
-    "xgboost": "Trees cannot pass your rule's `release` or masks, so this training will fail here. To limit "
-    "trees, give them a rule with only limits.egressBytesPerDay.",
-    "comparison": "Its histograms cannot pass your rule's `release` or masks, so nothing of them leaves.",
+    "xgboost": (
+        "Trees cannot pass your rule's egress policy (`release`) or secure aggregation, so this training "
+        "will fail here. To limit trees, give them a rule with only limits.egressBytesPerDay."
+    ),
+    "comparison": (
+        "Its histograms cannot pass your rule's egress policy (`release`) or secure aggregation, so nothing "
+        "of them leaves."
+    ),
 }
 _UNDER_MASKS: Final = (
-    "Your rule demands secure aggregation (masks), so this edge adds even its smallest counts and groups to "
-    "the sum over all edges. The hub can read a small count in that sum."
+    "Your rule demands secure aggregation, so this edge adds even its smallest counts and groups to the sum "
+    "over all edges. The hub can read a small count in that sum."
 )
 _TRAINER: Final = (
     "It limits each person's influence, and returns only sums over all persons: of the model's changes, "
@@ -127,8 +132,8 @@ def describe_earlier(package: str, release: str) -> list[str]:
     if package not in _EARLIER_LEAKS:
         return [_TRAINER]
     return [
-        f"Warning: the edge's check of disclosure covers only a part of the template of {release}. "
-        f"{_EARLIER_LEAKS[package]} Ask for a project that `hanse new` of this version has made."
+        "Warning: the edge's statistical disclosure control covers only a part of the template of "
+        f"{release}. {_EARLIER_LEAKS[package]} Ask for a project that `hanse new` of this version has made."
     ]
 
 
@@ -138,7 +143,10 @@ def describe(template: str, files: Mapping[str, bytes], request: approvals.Appro
         return Answer([_TRAINER])
     check = approvals.CheckSettings() if request is None else request.check
     if check is None:
-        cause = "This edge's agent does not report a check of disclosure, so nothing is promised; upgrade it."
+        cause = (
+            "This edge's agent does not report statistical disclosure control, so nothing is promised; "
+            "upgrade it."
+        )
         return Answer([cause, *_describe_trust(template)])
     try:
         run_config = _read_run_config(files, "{}" if request is None else request.shown_terms.run_config)
@@ -332,7 +340,11 @@ def _describe_replies(
     if _NUMBERS[template]:
         lines.append(_NUMBERS[template])
     if template in _NAMES and not is_filtered:
-        condition = "Unless your rule has a `release` or masks, the" if is_filtered is None else "The"
+        condition = (
+            "Unless your rule has an egress policy (`release`) or secure aggregation, the"
+            if is_filtered is None
+            else "The"
+        )
         lines.append(f"{condition} hub gets {_NAMES[template].format(n=minimum)}.")
     if settings.limits.is_masked and template in ("study", "sklearn"):
         lines.append(_UNDER_MASKS)

@@ -92,7 +92,7 @@ class Edge:
                 session.note(plan.notice.sentence())
 
     def upload(self, source: calls.PathLike, claim: str, *, replace: bool = False) -> list[str]:
-        """Copy a file, or those below a directory, into a claim. Return those that it did not have yet."""
+        """Copy a file, or those below a directory, into a PVC. Return those that it did not have yet."""
         with calls.session(self._cluster) as session:
             upload = session.run(uploads.upload, self._namespace, calls.path(source), claim, replace=replace)
             return list(upload.copied)

@@ -237,7 +237,7 @@ def run(name: calls.PathLike | None = None) -> Run:
         typed = None if name is None else os.path.expanduser(name)  # noqa: PTH111  # a name is no path
         directory = run_finder.latest(session) if typed is None else run_finder.simulation(session, typed)
         if not earlier_runs.is_run(directory):
-            raise Refused(f"{directory} is no run; hanse.runs() lists them")
+            raise Refused(f"{directory} is not a run; hanse.runs() lists them")
         return Run(records.of_directory(directory))
 
 

@@ -36,7 +36,8 @@ def load(text: str, source: str, password: Callable[[], bytes]) -> signatures.Pr
         raise errors.UnusableSignature(f"{source} cannot be read ({error}); {advice}") from error
     except (ValueError, LookupError, TypeError, OverflowError) as error:
         raise errors.UnusableSignature(
-            f"{source} is no private key; make one with `cosign generate-key-pair` or `ssh-keygen -t ecdsa`"
+            f"{source} is not a private key; make one with `cosign generate-key-pair` or `ssh-keygen -t "
+            "ecdsa`"
         ) from error
     if not isinstance(key, signatures.PrivateKey) or not signatures.is_supported(key.public_key()):
         raise errors.UnusableSignature(f"{source} is another kind of key; use {signatures.KINDS_OF_KEYS}")

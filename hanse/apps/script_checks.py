@@ -49,9 +49,9 @@ _NO_MASKS = (
     "that function return the first model's list of arrays"
 )
 _NO_FIRST_MODEL = (
-    "the server's script asks an edge for the first model, which an owner's `release` refuses; for such "
-    "sites, give its strategy initial_parameters=flwr.common.ndarrays_to_parameters(ARRAYS), or set "
-    "spec.model.from"
+    "the server's script asks an edge for the first model, which an owner's egress policy (`release`) "
+    "refuses; for such sites, give its strategy "
+    "initial_parameters=flwr.common.ndarrays_to_parameters(ARRAYS), or set spec.model.from"
 )
 _OF_OWNERS = "the client's command line needs {}; ask each owner to set that in the dataset's nodeConfig"
 _ONE_SCRIPT = (

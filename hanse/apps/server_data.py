@@ -13,7 +13,7 @@ from federation.apps import errors
 from hanse.apps import on_clusters
 
 _KEY = re.compile(r"[-._a-zA-Z0-9]{1,253}")
-_USE_A_CLAIM = "or put the data on a claim and add spec.server.data.persistentVolumeClaim"
+_USE_A_CLAIM = "or put the data on a PVC and add spec.server.data.persistentVolumeClaim"
 
 
 def packed(training: on_clusters.Manifest, start: Path) -> list[on_clusters.Manifest]:

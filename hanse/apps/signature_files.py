@@ -37,7 +37,7 @@ def read_text(path: pathlib.Path) -> str:
         content = file.read(MAXIMUM_FILE_BYTES + 1)
     if len(content) > MAXIMUM_FILE_BYTES:
         raise errors.UnusableSignature(
-            f"{path} has more than {MAXIMUM_FILE_BYTES} bytes, so it is no key or signature"
+            f"{path} has more than {MAXIMUM_FILE_BYTES} bytes, so it is not a key or signature"
         )
     return saved_text.decode(content, str(path))
 

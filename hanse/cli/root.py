@@ -23,7 +23,7 @@ _SECTIONS = {
         "simulate": Entry("simulation.simulate:simulate", "Run a whole federation on this machine."),
         "ui": Entry(
             "training.ui:ui",
-            "Open a page that shows trainings, their rounds and clusters. Ctrl-C ends it.",
+            "Open the web UI, which shows trainings, their rounds and clusters. Ctrl-C ends it.",
             connects=True,
         ),
         "report": Entry(
@@ -34,7 +34,7 @@ _SECTIONS = {
         ),
         "serve": Entry(
             "model.serve:serve",
-            "Answer requests with a trained model, until Ctrl-C. A page has a form to try it.",
+            "Answer requests with a trained model, until Ctrl-C. A web form lets you try it.",
             connects=True,
         ),
         "doctor": Entry(
@@ -113,7 +113,7 @@ _SECTIONS = {
             connects=True,
         ),
     },
-    "For operators of a hub": {
+    "For hub administrators": {
         "install": Entry(
             "membership.install:install",
             "Install a hub, or upgrade it to this version. It needs the cluster's administrator.",

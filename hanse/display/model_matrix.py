@@ -17,7 +17,9 @@ from federation.models import app_metrics, round_history
 from federation.models.runs import Record
 from hanse.display import class_metrics, intervals
 
-NO_EVALUATION: Final = "No evaluation has arrived from it. Its owner's release may withhold all metrics."
+NO_EVALUATION: Final = (
+    "No evaluation has arrived from it. Its owner's egress policy may withhold all metrics."
+)
 _NO_ROWS: Final = "It has evaluated no row. An edge with few persons holds out none."
 
 
@@ -190,7 +192,7 @@ class Matrix:
             return model.problem or model.missing.get(cluster, NO_EVALUATION)
         if metric in reply.metrics:
             return f"Its {metric} is not a finite number."
-        return f"Its reply has no {metric}. Its owner's release withholds it, or the app reports none."
+        return f"Its reply has no {metric}. Its owner's egress policy withholds it, or the app reports none."
 
     def class_warnings(self) -> Iterator[str]:
         """Yield sentences about classes that a cluster lacks, as far as confusion matrices show them."""
@@ -209,7 +211,7 @@ class Matrix:
             local_model = self.rivals.local_models.get(name, EvaluatedModel())
             if unknown := never_predicted(local_model):
                 place = "on its own rows" if local_model.evaluations.keys() == {name} else "at any cluster"
-                yield f"The own model of {name} never predicts {classes(unknown)}, {place}."
+                yield f"The local-only baseline of {name} never predicts {classes(unknown)}, {place}."
 
     def _samples(self, model: EvaluatedModel, clusters: Sequence[str]) -> list[intervals.Sample]:
         return [self._sample(name, model.evaluations[name]) for name in clusters]

@@ -62,7 +62,7 @@ def left_out(matrix: Matrix) -> _Section:
             "rows",
             "trained without it",
             _FEDERATED,
-            "its own model",
+            "local-only baseline",
             "the gain by taking part",
         ]
         caption = element("figcaption", f"{matrix.metric} on each cluster's evaluation rows")
@@ -114,7 +114,7 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
             f"There are no intervals for {sentences.listed(sorted(uncounted))}, because the number of "
             "evaluation rows is unknown, and the figures for several clusters can only estimate their "
             "weight. Either the owner's gate reports only the declared size of the dataset, or the app "
-            "evaluates on the rows that it trains on. The latter would favour each cluster's own model."
+            "evaluates on the rows that it trains on. The latter would favour the local-only baselines."
         )
         yield element("p", text, look="note")
 

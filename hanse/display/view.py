@@ -297,7 +297,7 @@ def for_console(console: Console, *, starts_edges: bool = True) -> View:
     """Return a live table for a terminal, otherwise plain lines.
 
     starts_edges: the same command starts the edges, so an edge that has never connected is still starting.
-        Otherwise its operator must act, and the reason is shown.
+        Otherwise its administrator must act, and the reason is shown.
     """
     kind = LiveTable if console.is_terminal else Lines
     return kind(console, starts_edges=starts_edges)

@@ -201,7 +201,7 @@ async def storage(installation: Installation, setting: str, namespace: str | Non
         if phase == "Lost" or (phase != "Bound" and age.total_seconds() > BINDING_SECONDS):
             yield findings.Finding(
                 findings.Result.FAILED if phase == "Lost" else findings.Result.WARNING,
-                f"claim {key.namespace}/{key.name} is {phase}",
+                f"PVC {key.namespace}/{key.name} is {phase}",
                 f"see `{installation.session.kubectl('-n', key.namespace, 'describe pvc', key.name)}`",
             )
     classes = {
@@ -218,7 +218,7 @@ async def storage(installation: Installation, setting: str, namespace: str | Non
             if classes
             else "install a storage provisioner",
         )
-    yield findings.ok(f"new claims get StorageClass {chosen}")
+    yield findings.ok(f"new PVCs get StorageClass {chosen}")
 
 
 async def queues(installation: Installation, namespaces: Collection[str]) -> Findings:

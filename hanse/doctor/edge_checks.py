@@ -28,8 +28,8 @@ async def _address(edge: Installation) -> Findings:
     if report["error"]:
         yield findings.failed(
             report["error"],
-            f"check NetworkPolicy {edge_manifests.DOOR_POLICY} and your proxy, and ask the hub's operator to "
-            "run `hanse doctor --cluster`",
+            f"check NetworkPolicy {edge_manifests.DOOR_POLICY} and your proxy, and ask the hub "
+            "administrator to run `hanse doctor --cluster`",
         )
     yield findings.ok(f"the agent reaches its hub at {report['address']}")
 
@@ -50,7 +50,7 @@ async def _gate(edge: Installation) -> Findings:
         return
     if not any(mount["mountPath"].endswith("/claim") for mount in gate.get("volumeMounts") or ()):
         yield findings.warning(
-            "it has no claim, so the audit log is lost with the agent's pod",
+            "it has no PVC, so the audit log is lost with the agent's pod",
             "run `hanse join --apply --client-state claim --storage-class NAME`",
         )
     report = await probes.program(edge)
@@ -62,7 +62,7 @@ async def _gate(edge: Installation) -> Findings:
     if "disk" in report and (free_bytes := report["disk"]["free"]) < LOW_DISK_BYTES:
         yield findings.warning(
             f"its volume has {free_bytes // 2**20} MiB left; when it is full, the gate sends nothing",
-            f"enlarge the claim with {edge.kubectl(f'edit pvc {name}')}",
+            f"enlarge the PVC with {edge.kubectl(f'edit pvc {name}')}",
         )
     yield findings.ok("it accepts connections, and its audit log is on a volume with room")
 

@@ -84,8 +84,8 @@ def _gpus(edge: _Edge) -> Iterator[Finding]:
 
 def _limits(edge: _Edge) -> Iterator[Finding]:
     if problem := _running(edge).capabilities.limits_problem:
-        yield warning(problem, "until then, trainings with limits for memory or processors are refused")
-    yield ok("each client gets a cgroup for memory, processors and processes")
+        yield warning(problem, "until then, trainings with limits for memory or CPU are refused")
+    yield ok("each client gets a cgroup for memory, CPU and processes")
 
 
 def _disk(edge: _Edge) -> Iterator[Finding]:

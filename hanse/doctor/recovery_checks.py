@@ -20,7 +20,7 @@ async def node_loss(edge: Installation) -> Findings:
     name = gate_mounts.claim_of(edge.deployment)
     claim = await edge.find("PersistentVolumeClaim", name) if name else None
     if name and (fault := gate_mounts.fault(claim)):
-        yield findings.failed(f"claim {name} {fault}, so no new agent starts", "run `hanse join --apply`")
+        yield findings.failed(f"PVC {name} {fault}, so no new agent starts", "run `hanse join --apply`")
         return
     nodes = (await edge.api.list("Node")).items
     volume = await stores.find(edge.api, "PersistentVolume", claim["spec"]["volumeName"]) if claim else None
@@ -28,10 +28,10 @@ async def node_loss(edge: Installation) -> Findings:
     if volume is not None and len(usable) == 1 and (len(nodes) > 1 or not _takes_pods(usable[0])):
         yield _of_only_node(edge, name, usable[0])
     elif volume is not None and not usable:
-        yield findings.failed(f"the volume of claim {name} is on a node that no longer exists", _MOVE)
+        yield findings.failed(f"the volume of PVC {name} is on a node that no longer exists", _MOVE)
     elif volume is not None and "hostPath" in volume["spec"] and len(usable) > 1:
         yield findings.warning(
-            f"claim {name} is a directory of whichever node runs the agent, so a move may hide the audit log",
+            f"PVC {name} is a directory of whichever node runs the agent, so a move may hide the audit log",
             _MOVE,
         )
     else:
@@ -66,7 +66,7 @@ def _takes_pods(node: client.Object) -> bool:
 
 def _of_only_node(edge: Installation, claim: str, node: client.Object) -> findings.Finding:
     name = node["metadata"]["name"]
-    tied = f"the volume of claim {claim} is tied to node {name}"
+    tied = f"the volume of PVC {claim} is tied to node {name}"
     if not conditions.is_true(node, "Ready"):
         return findings.failed(f"{tied}, which does not answer", f"start that node, or {_MOVE}")
     if not _takes_pods(node):

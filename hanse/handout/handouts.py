@@ -34,10 +34,12 @@ DIRECTORY, OWNERS = "handout", "owners"
 _SHOWN_CHARACTERS = 80
 _KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "disclosure", "privacy", "labels")
 _NOTES = {
-    "study": "under a release, the hub cannot compare the sites' units",
-    "sklearn": "under a release, the edges take gradient steps in place of Newton's method; the model is "
-    "then near the simulation's only if the edges are alike",
-    "xgboost": "trees grow, which no release allows; the rule limits the bytes of a day instead",
+    "study": "under an egress policy, the hub cannot compare the sites' units",
+    "sklearn": (
+        "under an egress policy, the edges take gradient steps in place of Newton's method; the model is "
+        "then near the simulation's only if the edges are alike"
+    ),
+    "xgboost": "trees grow, which no egress policy allows; the rule limits the bytes of a day instead",
 }
 _MASKED_STUDY = (
     "secure aggregation hides each site's own estimates, so the report has no forest plot by site; to get "
@@ -48,7 +50,7 @@ _STEPS = """\
 # Read both below. They allow nothing without your approval.
 # On a machine, type sudo before each command. On a cluster, use its kubeconfig.
 #
-# Join with the line that the hub's operator has sent you:
+# Run the join command that the hub administrator has sent you:
 #     hanse join …
 # Offer the directory with your data. N is about the number of its rows; the hub reads it.
 #     hanse datasets offer {name} DIRECTORY --from {cluster}.yaml --examples N
@@ -82,7 +84,9 @@ def write(
     template = _recognise_template(packed.data, packed.digest)
     masks = masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
-        raise Refused("masks cannot add up trees; leave them out, or use the template sklearn or torch")
+        raise Refused(
+            "secure aggregation cannot add up trees; leave it out, or use the template sklearn or torch"
+        )
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
     training = _derive_training(plan, len(clusters), masks=masks, purpose=purpose)
@@ -132,7 +136,7 @@ def _choose_clusters(plan: scenario.Scenario, named: Sequence[str]) -> list[str]
     for name in clusters:
         if not meta.is_dns_label(name):
             short_name = name[:_SHOWN_CHARACTERS]
-            raise Refused(f"{short_name!r} is no name of a cluster; want 1 to 63 of a-z, 0-9 and -")
+            raise Refused(f"{short_name!r} is not a valid cluster name; want 1 to 63 of a-z, 0-9 and -")
     return clusters
 
 

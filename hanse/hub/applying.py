@@ -68,11 +68,12 @@ async def apply(session: Session, manifest: client.Object, *, dry_run: bool = Fa
         undeclared = error.fields if isinstance(error, errors.UndeclaredFields) else frozenset()
         if "spec.app.packages" in undeclared:
             raise Refused(
-                "the app brings packages or files, and this hub is too old to deliver them; ask its operator "
-                "to upgrade Hanse"
+                "the app brings packages or files, and this hub is too old to deliver them; ask its "
+                "administrator to upgrade Hanse"
             ) from error
         if "spec.purpose" in undeclared:
             raise Refused(
-                "this hub is too old for spec.purpose; leave it out, or ask its operator to upgrade Hanse"
+                "this hub is too old for spec.purpose; leave it out, or ask its administrator to upgrade "
+                "Hanse"
             ) from error
         raise

@@ -84,7 +84,7 @@ async def _check_release(api: client.Client) -> None:
     definition = await api.get("CustomResourceDefinition", "edgeclusters.hanse.dev")
     status = definition["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]
     if "ownKeys" not in status["properties"]["certificate"]["properties"]:
-        raise Refused("this hub's release cannot change its CA; upgrade the hub first")
+        raise Refused("this hub's version cannot change its CA; upgrade the hub first")
 
 
 async def _write(

@@ -67,12 +67,12 @@ async def document(
                     pod_output += data
         except errors.CommandFailed as error:
             words = str(error).rstrip().rpartition("\n")[2]
-            raise Refused(f"the journal of {training} on claim {claim}: {words}") from error
+            raise Refused(f"the journal of {training} on PVC {claim}: {words}") from error
     try:
         journal: dict[str, Any] = json.loads(pod_output)
     except ValueError as error:
         raise Refused(
-            f"the journal of {training} on claim {claim}: what pod {pod} printed for it is incomplete; "
-            "try again"
+            f"the journal of {training} on PVC {claim}: what pod {pod} printed for it is incomplete; try "
+            "again"
         ) from error
     return journal

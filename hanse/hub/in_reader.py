@@ -56,7 +56,7 @@ def delete(mount: Path, directories: Sequence[Path]) -> dict[str, Any]:
         if not directory.is_dir():
             continue
         if not directory.resolve().is_relative_to(mount.resolve()):
-            sys.exit(f"{directory} leads out of the claim")
+            sys.exit(f"{directory} leads out of the PVC")
         if directory.parent.name == JOURNALS and _is_locked(directory / JOURNAL_LOCK):
             kept.append(directory.name)
             continue

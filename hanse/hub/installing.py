@@ -194,4 +194,4 @@ async def _obstacle(api: client.Client) -> str:
         return server_pods.fault_of(pods) or "waiting for the hub's pods"
     leaders = (await api.list("Pod", NAMESPACE, labels=_LEADERS)).items
     has_leader = any("deletionTimestamp" not in pod["metadata"] for pod in leaders)
-    return "" if has_leader else "waiting until one of the hub's pods leads"
+    return "" if has_leader else "waiting until the hub's pods have elected a leader"

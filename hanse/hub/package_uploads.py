@@ -133,11 +133,11 @@ async def _store_of(api: client.Client, training: Training, digest: str) -> Pack
 async def _upload(
     session: Session, training: Training, store: PackageStoreStatus, blobs: Sequence[locks.Blob], source: Path
 ) -> None:
-    api, namespace, place = session.api, training.namespace, f"claim {training.namespace}/{store.claim}"
+    api, namespace, place = session.api, training.namespace, f"PVC {training.namespace}/{store.claim}"
     claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", store.claim, namespace))
     if claim is None:
         raise Failed(
-            f"the app's packages and files need the {place}, which is missing; ask the hub's operator"
+            f"the app's packages and files need the {place}, which is missing; ask the hub administrator"
         )
     platform = await pod_platform.read(api, kube_api.HUB_NAMESPACE)
     name = f"hanse-upload-{secrets.token_hex(4)}"

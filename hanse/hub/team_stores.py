@@ -154,7 +154,7 @@ async def content_of(session: Session, team: Team, store: Store) -> Content:
             entries = await asyncio.to_thread(model_store.list_models, f"{store.url}/{team.namespace}", key)
         return Content(store, _versions(store, team.namespace, entries))
     if not await _exists(session, team.namespace, store):
-        raise Refused(f"there is no claim {claim[0]} in namespace {team.namespace}; correct --store")
+        raise Refused(f"there is no PVC {claim[0]} in namespace {team.namespace}; correct --store")
     listing = await _ask(session, team, claim[0], "list", f"{claim[1]}/{team.namespace}")
     versions = _versions(store, team.namespace, listing["models"])
     return Content(store, versions, listing["journals"], listing["freeBytes"], listing["totalBytes"])
@@ -203,7 +203,7 @@ async def delete(
 async def _ask(session: Session, team: Team, claim: str, action: str, *paths: str) -> dict[str, Any]:
     """Run `in_reader` in a pod that mounts the claim."""
     api, namespace, text = session.api, team.namespace, bytearray()
-    session.reporter.progress(f"a temporary pod opens claim {namespace}/{claim}")
+    session.reporter.progress(f"a temporary pod opens PVC {namespace}/{claim}")
     command = ("python3", "-c", inspect.getsource(in_reader), action, downloads.MOUNT, *paths)
     reading = downloads.reading_pod(api, namespace, claim, team.hub_namespace, writes=action == "delete")
     async with (
@@ -213,5 +213,5 @@ async def _ask(session: Session, team: Team, claim: str, action: str, *paths: st
         async for block in blocks:
             text += block
             if len(text) > MAXIMUM_LISTING_BYTES:
-                raise Failed(f"claim {namespace}/{claim} has too many models to list; see it from a pod")
+                raise Failed(f"PVC {namespace}/{claim} has too many models to list; see it from a pod")
     return dict(json.loads(text))

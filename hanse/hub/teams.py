@@ -122,7 +122,7 @@ async def create(session: Session, team: Team, hub_namespace: str) -> list[str]:
     except errors.AlreadyExists:
         if team.size or team.storage_class:
             edit = session.kubectl("-n", team.name, "edit", "pvc", settings.models_claim)
-            session.note(f"claim {settings.models_claim} exists and is unchanged; enlarge it with `{edit}`")
+            session.note(f"PVC {settings.models_claim} exists and is unchanged; enlarge it with `{edit}`")
     secrets = hub_settings.kubernetes_setting(stored, "image_pull_secrets")
     await pull_secrets.copy_to_team(session, secrets, hub_namespace, team.name)
     return [subject["name"] for subject in bindings[0]["subjects"]]

@@ -57,13 +57,15 @@ async def compare(
         return Rivals(note=obstacle)
     if promises := own_models.promises(run.training.spec):
         return Rivals(
-            note=f"All own models are missing, because this training promises {' and '.join(promises)}. A "
-            "cluster's own model would show the hub and the other clusters what that promise hides."
+            note="All local-only baselines are missing, because this training promises "
+            f"{' and '.join(promises)}. A cluster's baseline would show the hub and the other clusters what "
+            "that promise hides."
         )
     clusters = model_matrix.clusters_of(run)
     if len(clusters) > meta.MAXIMUM_SELECTOR_VALUES:
         return Rivals(
-            note=f"A hub compares the own models of at most {meta.MAXIMUM_SELECTOR_VALUES} clusters."
+            note=f"A hub compares the local-only baselines of at most {meta.MAXIMUM_SELECTOR_VALUES} "
+            "clusters."
         )
     if starts:
         try:
@@ -154,7 +156,9 @@ async def _train(session: Session, run: Record, trainer: str, place: str) -> Non
         try:
             await applying.apply_as_user(session, manifest_of(run, trainer))
         except errors.UndeclaredFields as error:
-            raise Refused("this hub is too old for --compare; ask its operator to upgrade Hanse") from error
+            raise Refused(
+                "this hub is too old for --compare; ask its administrator to upgrade Hanse"
+            ) from error
     session.note(f"training {trainer} alone as {name} ({place})")
     await _steer(session, name, trainer, model_matrix.clusters_of(run))
 

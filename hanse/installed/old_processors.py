@@ -20,6 +20,6 @@ def describe(cpu_info: str = "/proc/cpuinfo") -> str:
     if tuple(map(int, version.split(".")[:2])) < _FIRST_STRICT_NUMPY:
         return ""
     return (
-        f"numpy {version} needs a processor of x86-64-v2, and this one lacks SSE 4.2; if this is a virtual "
-        "machine, give it the processor type `host` or `x86-64-v2`"
+        f"numpy {version} needs an x86-64-v2 CPU, and this one lacks SSE 4.2; if this is a virtual machine, "
+        "give it the processor type `host` or `x86-64-v2`"
     )

@@ -74,8 +74,8 @@ class MachineJoinPlan:
         name, before = self.invitation.cluster, self.previous_version
         if not self.invitation.is_member:
             return (
-                f"{name} is connected. If its token did not approve it, the hub's operator does that with "
-                f"`hanse clusters approve {name}`. Next: `sudo hanse datasets offer NAME DIRECTORY`."
+                f"{name} is connected. If its token did not approve it, the hub administrator does that "
+                f"with `hanse clusters approve {name}`. Next: `sudo hanse datasets offer NAME DIRECTORY`."
             )
         change = "" if before in ("", version.VERSION) else f" instead of {before}"
         return f"{name} is connected again, with Hanse {version.VERSION}{change}. Its trainings resume."
@@ -147,9 +147,7 @@ def install(session: Session, planned: MachineJoinPlan, *, timeout: float) -> No
     assert planned.environment is not None
     asyncio.run(name_check.check(planned.invitation))
     if lacking := cgroups.lacking():
-        session.note(
-            f"{lacking}. Until then, this edge refuses trainings with limits for memory or processors"
-        )
+        session.note(f"{lacking}. Until then, this edge refuses trainings with limits for memory or CPU")
     if Path(sys.prefix) == planned.environment and command_link.OF_PIPX.exists():
         session.note(
             f"`hanse` still runs {command_link.OF_PIPX}, which is another copy; uninstall that, and run "

@@ -76,11 +76,13 @@ class Partition:
         self.classes = schemes.count_classes(names, self._owners, groups.astype(np.int64), classes.tolist())
         self.notes: list[str] = []
         if other_files:
-            self.notes.append(f"files that are no images of a class were not copied: {len(other_files):,}")
+            self.notes.append(f"files that are not images of a class were not copied: {len(other_files):,}")
         in_folders = [path for path in other_files if len(path.parts) > 1]
         every_class = classes_of([*self._images, *in_folders])
         if lost := sorted(set(every_class[len(self._images) :]) - set(every_class[: len(self._images)])):
-            self.notes.append(f"{sentences.listed(lost)} is no class, because it has no file in {_FORMATS}")
+            self.notes.append(
+                f"{sentences.listed(lost)} is not a class, because it has no file in {_FORMATS}"
+            )
 
     def write(self, directories: Sequence[Path]) -> None:
         """Copy each edge's images, in the order of `rows`. Raises: OSError."""

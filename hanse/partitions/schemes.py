@@ -50,7 +50,7 @@ class Scheme:
             raise SimulationError(f"--edges {self.edges}: want 2 to {MAX_EDGES:,} edges")
         if self.dirichlet is not None and not MIN_ALPHA <= self.dirichlet <= MAX_ALPHA:
             raise SimulationError(
-                f"--dirichlet {self.dirichlet:g}: want {MIN_ALPHA} (very uneven) to {MAX_ALPHA:,.0f} (even)"
+                f"--dirichlet {self.dirichlet:g}: want {MIN_ALPHA} (very skewed) to {MAX_ALPHA:,.0f} (IID)"
             )
         if not 0 <= self.seed < 2**32:
             raise SimulationError(f"--seed {self.seed}: want a number from 0 to {2**32 - 1}")

@@ -39,8 +39,8 @@ def drop_unfair_figures(run: Record, rivals: Rivals) -> Rivals:
             overall={},
         )
     note = (
-        f"The clients may keep personal layers ({evidence}), so each own model is compared only on the rows "
-        f"of its own cluster. {rivals.note}"
+        f"The clients may keep personal layers ({evidence}), so each local-only baseline is compared only "
+        f"on the rows of its own cluster. {rivals.note}"
     )
     unfair = EvaluatedModel(problem=_UNFAIR)
     pooled = unfair if rivals.pooled else None

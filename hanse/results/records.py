@@ -30,7 +30,7 @@ def read(directory: Path) -> Record:
     report = earlier_runs.read_json(directory / outcomes.REPORT_FILE)
     training = earlier_runs.training_of(directory)
     if not isinstance(training.get("status") or {}, dict):  # it would be shown as a run that has not begun
-        raise TypeError("the status is no object")
+        raise TypeError("the status is not an object")
     return Record(
         Training(training),
         simulation=earlier_runs.shown(directory.name),

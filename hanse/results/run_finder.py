@@ -157,7 +157,7 @@ def with_notes_changed(
 ) -> Notes:
     """Change a run's notes, and return them. None keeps a text. Raises: Refused, SimulationError, OSError."""
     if not earlier_runs.is_run(directory):
-        raise Refused(f"{directory} is no run; list the runs with: {session.command('runs', 'list')}")
+        raise Refused(f"{directory} is not a run; list the runs with: {session.command('runs', 'list')}")
     removed_tags = run_notes.checked(tags=untag).tags
     return run_notes.change(
         directory,

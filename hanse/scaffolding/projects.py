@@ -146,7 +146,7 @@ def create(
         )
     if is_private and template is not templates.Template.TORCH:
         raise Refused(
-            "--private creates a reviewed trainer, and needs --template torch; any other app trains with "
+            "--private creates a DP-SGD trainer, and needs --template torch; any other app trains with "
             "privacy through `hanse simulate --private`"
         )
     if table is None and scheme != schemes.Scheme(edges=scheme.edges if app else None):
@@ -290,7 +290,7 @@ def _make_for(
             readers.append("the server")
         moved = ", ".join(proposal.data_entries)
         notes.append(
-            f"the project's {moved} is no part of the app: it is in {directory / _SHARED_DATA}"
+            f"the project's {moved} is not part of the app: it is in {directory / _SHARED_DATA}"
             + (f", for {' and '.join(readers)}" if readers else "")
         )
     _write_manifests(directory, training, sites)

@@ -37,7 +37,9 @@ def host_of(plan: scenario.Scenario) -> str:
         has_release = any(rule.release for policy in policies for rule in policy.spec.rules)
         if not has_release and _dataset(plan, edge).spec.privacy is None:
             return edge.name
-    raise SimulationError("Each edge has a release or a private dataset, which would change the pooled model")
+    raise SimulationError(
+        "Each edge has an egress policy or a private dataset, which would change the pooled model"
+    )
 
 
 def at(plan: scenario.Scenario, host: str, place: Path) -> scenario.Scenario:

@@ -166,7 +166,7 @@ async def _add_coordinator_lines(
     # A line names a training by its title, by its uid, or within the identity of a client.
     title = f"{training.namespace}/{training.name}"
     marks = (f'"{title}"', f'{training.uid}"', f"/training/{title}/")
-    with bundle.part("the coordinator's lines about the training, which the hub's operator can read"):
+    with bundle.part("the coordinator's lines about the training, which the hub administrator can read"):
         for pod in (await api.list("Pod", hub_namespace, labels=f"{pods.COMPONENT}=coordinator")).items:
             log = containers.follow_log(
                 api,

@@ -55,7 +55,9 @@ def refusal(headers: Mapping[str, str]) -> str:
     """Return why a request is not answered, with or without the cookie; empty if it is."""
     host = headers.get("Host", "")
     if _name(f"//{host}") not in HOSTS:
-        return "this page is served for 127.0.0.1 and localhost only; open the address that `hanse ui` prints"
+        return (
+            "the web UI is served for 127.0.0.1 and localhost only; open the address that `hanse ui` prints"
+        )
     origin = headers.get("Origin", "")
     if origin and origin != f"http://{host}":
         return "requests of other web sites are refused"
@@ -72,7 +74,7 @@ def refusal_to_change(headers: Mapping[str, str]) -> str:
     """
     is_own = headers.get("Origin") == f"http://{headers.get('Host')}"
     is_json = headers.get("Content-Type", "").partition(";")[0] == "application/json"
-    return "" if is_own and is_json else "only the page itself may change something"
+    return "" if is_own and is_json else "only the web UI itself may change something"
 
 
 def _name(address: str) -> str:

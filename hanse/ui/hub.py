@@ -241,7 +241,7 @@ class Hub:
 
     async def annotate(self, key: str, fields: Mapping[str, Any]) -> None:
         raise source.Unavailable(
-            "the page changes nothing on a hub; use `kubectl label` or `kubectl annotate`"
+            "the web UI changes nothing on a hub; use `kubectl label` or `kubectl annotate`"
         )
 
 

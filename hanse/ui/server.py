@@ -140,7 +140,7 @@ class Server:
             request.cookies.get(self._cookie, ""), request.query.get("pass", "")
         ):
             return _refused(
-                401, "this browser may not read the page yet; open the address that `hanse ui` prints, once"
+                401, "this browser may not use the web UI yet; open the address that `hanse ui` prints, once"
             )
         try:
             answer = await handler(request)

@@ -64,7 +64,7 @@ def measure(run: parts.Run) -> None:
             )  # as each run does
             locked = time.monotonic()
             with environments.of_app(Session(), place / "app"):
-                steps["Hanse's lock, for all Pythons and processors"] = locked - began
+                steps["Hanse's lock, for all Pythons and architectures"] = locked - began
                 steps["Hanse's environment"] = time.monotonic() - locked
 
         measured["Hanse"] = _measure_change(place / "app", large, place / "cache/hanse", prepare)

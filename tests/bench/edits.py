@@ -83,8 +83,8 @@ def compare(run: parts.Run, clusters: Clusters, directory: Path) -> None:
         floors.append(_floor_seconds(clusters, edge))
         edits.append(_edit_seconds(project, number))
     ratio = statistics.median(edits) / statistics.median(floors)
-    run.target("from an edit to the first round with the new code", 1.5, ratio, "times the floor")
-    rows = {"`hanse apply` after an edit": edits, "floor: two pods import the app": floors}
+    run.target("from an edit to the first round with the new code", 1.5, ratio, "times the lower bound")
+    rows = {"`hanse apply` after an edit": edits, "lower bound: two pods import the app": floors}
     run.table(
         ("", "median", "lowest", "highest"),
         [(title, *figures.spread(seconds).durations) for title, seconds in rows.items()],

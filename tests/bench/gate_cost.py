@@ -24,9 +24,9 @@ def _measure(run: parts.Run) -> None:
             rows.append((f"{size // MB} MB", figures.duration(training.gate_seconds / len(peaks) / rounds)))
             if size == 100 * MB:
                 seconds_per_gb, peak_mb = training.gate_seconds / training.moved_bytes * 1e9, max(peaks) / MB
-    run.target("a gate's processor time", 3.0, seconds_per_gb, "s/GB")
+    run.target("a gate's CPU time", 3.0, seconds_per_gb, "s/GB")
     run.target("a gate's memory", 110, peak_mb, "MB")
-    run.table(("model", "one gate's processor time for a round"), rows)
+    run.table(("model", "one gate's CPU time for a round"), rows)
 
 
 PART = parts.Part("gate", "The gate", 40, _measure)

@@ -97,7 +97,7 @@ def _gate_seconds(logs: Path, clients: int) -> float:
         json.loads(line)["processor_seconds"] for line in lines if '"gate stopped"' in line
     ]
     if len(seconds) != clients:
-        raise BenchError(f"{len(seconds)} of {clients} gates logged their processor time")
+        raise BenchError(f"{len(seconds)} of {clients} gates logged their CPU time")
     return sum(seconds)
 
 

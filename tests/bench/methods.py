@@ -5,8 +5,8 @@ A part without a method is not on that page. Give none to a part that times a si
 
 BY_PART = {
     "realistic": """
-        Two sites train a model of 45 MB with torch, on one thread each: 12 batches of 32 generated
-        pictures in a round, then FedAvg without evaluation. Each site has a line of 100 Mbit/s with a round
+        Two sites train a model of 45 MB with torch, on one thread each: 12 batches of 32 synthetic
+        images in a round, then FedAvg without evaluation. Each site has a link of 100 Mbit/s with a round
         trip of 20 ms, which is a proxy on loopback without packet loss. All systems run the same training
         function. NVFLARE is a provisioned server and two clients with mutual TLS, and runs its recipe for
         FedAvg with default settings.
@@ -14,8 +14,8 @@ BY_PART = {
         The systems run in turns, three times each, and a run gives the median of three rounds. The table has
         the median of the runs, with the lowest and the highest time.
 
-        "Neither training nor line" is a system's own share: a
-        round, less the training of the slower site, the line's time for the counted bytes, and one round
+        "Neither training nor transfer" is a system's own share: a
+        round, less the training of the slower site, the transfer time for the counted bytes, and one round
         trip. The server's memory is the peak of its processes together (PSS), sampled twice a second.
     """,
     "distilbert": """
@@ -31,8 +31,8 @@ BY_PART = {
     "start": "Each time begins with the command, and includes Python's imports. All run three times.",
     "second-run": """
         A small network trains on three edges, and all packages are cached. The time runs from the command to
-        the end of the first round. The floor is a script that imports the same modules, and trains the three
-        parts in a loop. Both run five times, in turns.
+        the end of the first round. The lower bound is a script that imports the same modules, and trains
+        the three partitions in a loop. Both run five times, in turns.
     """,
     "images": """
         An image's size is that of its layers without compression. An edge fetches each layer once,
@@ -40,7 +40,7 @@ BY_PART = {
     """,
     "edit": """
         A lab has a hub and one edge. The time runs from the start of `hanse apply` with changed code until
-        the ClientApp runs that code. The floor is one pod on the hub and one at the edge, which start
+        the ClientApp runs that code. The lower bound is one pod on the hub and one at the edge, which start
         together and import the app. Hanse starts its two pods one after the other.
     """,
     "rounds": """
@@ -48,8 +48,8 @@ BY_PART = {
         arrays, so a round is all overhead. The first round does not count.
 
         - **Hanse** is `hanse simulate`: hub, agents, gates and clients as processes, with mutual TLS.
-        - **The floor** is what no host can avoid: four transfers with mutual TLS, the app's copies, one hash
-          on each side, updates to files, check and average.
+        - **The lower bound** is what no host can avoid: four transfers with mutual TLS, the app's copies,
+          one hash on each side, updates to files, check and average.
         - **A relay** is the least that a gate must do: it ends TLS, begins it again, and hashes what leaves.
         - **The bare channel** is a gRPC server with mutual TLS that only sends and receives the models.
         - **Stock Flower** is `flower-superlink`, two `flower-supernode` and `flwr run`, with TLS.
@@ -64,7 +64,7 @@ BY_PART = {
         higher the peak is with 100 MB than with 1 MB, divided by that difference.
     """,
     "gate": """
-        The app only returns the model. The gates report their processor time, without their imports.
+        The app only returns the model. The gates report their CPU time, without their imports.
         Each time is the mean of 60 rounds with 1 MB, or of 8 rounds with 100 MB.
     """,
     "sandbox": """
@@ -85,9 +85,9 @@ BY_PART = {
         The example of `make simulate` has 20 rounds. It runs three times in Hanse. Flower's simulation runs
         it once, and its first round does not count because it starts the workers.
     """,
-    "tables": "Hanse and pandas read the same generated CSV file three times.",
+    "tables": "Hanse and pandas read the same synthetic CSV file three times.",
     "study": """
-        Hanse's three sites and statsmodels fit the same model to the same generated rows. Each time begins
+        Hanse's three sites and statsmodels fit the same model to the same synthetic rows. Each time begins
         with the start of the process. Both run three times, in turns.
     """,
     "sweep": """

@@ -216,7 +216,9 @@ def measure(run: parts.Run) -> None:
         for title, is_cut in (("", False), (f", with a cut of {CUT_SECONDS:g} s that does not count", True)):
             with run.step(text := f"a first transfer of {size // MB} MB at {MEGABITS} Mbit/s{title}"):
                 ratio = transfer_seconds(scientist, size, is_cut=is_cut) / (8 * size / (MEGABITS * MB))
-                run.targets.append(figures.Target(text, 1.2, ratio, "times the line's time", is_single=True))
+                run.targets.append(
+                    figures.Target(text, 1.2, ratio, "times the transfer time", is_single=True)
+                )
         with run.step("memory"):
             memory(run, scientist, (50 if run.quick else 1000) * MB)
 

@@ -151,7 +151,7 @@ def _measure(run: parts.Run) -> None:
         run.target(f"{count:,} agents {text}", LIMIT_SECONDS, median.seconds, "s")
         memory = f"{median.memory_bytes / figures.MB:.0f} MB"
         rows.append((text, figures.duration(median.processor_seconds), memory))
-    run.table(("agents", "hub's processor time", "hub's memory"), rows)
+    run.table(("agents", "hub's CPU time", "hub's memory"), rows)
 
 
 PART = parts.Part("reconnect", "Many agents on one hub", 300, _measure)

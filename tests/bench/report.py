@@ -11,7 +11,7 @@ from tests.bench import figures, methods, parts
 _HEAD = """<!-- Made by `make bench`; do not edit. -->
 # Benchmark results
 
-This page helps you to compare Hanse with other systems, and to size a hub. A floor is the least that any
+This page helps you to compare Hanse with other systems, and to size a hub. A lower bound is what any
 system needs for the same work. Compare figures only within one section: the cores were shared, and their
 speed varies twofold. [`make bench`](../contribute/benchmarks.md) measures them on your own machine.
 The last line of each section names the machine, and says how much other work it had."""

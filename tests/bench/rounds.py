@@ -15,8 +15,8 @@ from tests.bench.figures import MB
 FLOOR_LIMITS = {MB: 1.7, 100 * MB: 1.25}
 """Against the floor with a relay."""
 
-HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "floor with a relay", "bare channel", "stock Flower"
-NO_RELAY = "floor without a relay"
+HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "lower bound with a relay", "bare channel", "stock Flower"
+NO_RELAY = "lower bound without a relay"
 NO_GATES = "without gates (`--pool`)"
 NO_JOURNAL, NO_HISTORY = "without journal and kept replies", "without the history of rounds"
 

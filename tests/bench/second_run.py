@@ -143,9 +143,9 @@ def measure(run: parts.Run) -> None:
         ratio = statistics.median(simulated.seconds / plain.seconds for simulated, plain in pairs)
         run.target("from the command to the end of the first round", 1.5, ratio, "times the script")
         origin = "beside Hanse" if app_environment is None else "from the app's lock"
-        titles = (f"`hanse simulate`, {EDGES} edges, torch {origin}", "floor: a plain script")
+        titles = (f"`hanse simulate`, {EDGES} edges, torch {origin}", "lower bound: a plain script")
         run.table(
-            ("", "median", "lowest", "highest", "processor time"),
+            ("", "median", "lowest", "highest", "CPU time"),
             [
                 (
                     title,

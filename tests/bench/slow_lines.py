@@ -120,7 +120,7 @@ def speeds(megabits: int) -> Iterator[Target]:
             f"{megabits} Mbit/s: plain {way} at {megabits / ratio:.1f} Mbit/s",
             1.1,
             ratio,
-            "times the line's time",
+            "times the transfer time",
         )
     seconds, down, up = take_medians(lambda: second_round(megabits, model, fine_tuning.tuned))
     yield Target(f"{megabits} Mbit/s: fine-tuning, down", 57, down, "% of the bytes")
@@ -189,7 +189,7 @@ def encode_and_decode() -> tuple[float, float]:
 
 def processor_time() -> Iterator[Target]:
     for work, seconds in zip(("encoding", "decoding"), take_medians(encode_and_decode), strict=True):
-        yield Target(f"{work} 100 MB", 0.3, seconds, "processor seconds")
+        yield Target(f"{work} 100 MB", 0.3, seconds, "CPU seconds")
 
 
 def _measure(run: parts.Run) -> None:
@@ -199,13 +199,13 @@ def _measure(run: parts.Run) -> None:
         steps |= {
             "20 Mbit/s": speeds(20),
             "other models": other_models(),
-            "a fast line": fast_line(),
-            "a slow cluster": slow_cluster(),
-            "processor time": processor_time(),
+            "a fast link": fast_line(),
+            "a straggler": slow_cluster(),
+            "CPU time": processor_time(),
         }
     for title, targets in steps.items():
         with run.step(title):
             run.targets.extend(targets)
 
 
-PART = parts.Part("slow-lines", "Slow lines", 130, _measure)
+PART = parts.Part("slow-lines", "Slow links", 130, _measure)

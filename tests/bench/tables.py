@@ -59,7 +59,7 @@ def _measure(run: parts.Run) -> None:
             python("-c", _WRITE, table := directory / "table.csv", rows)
             costs = {name: _medians(code, table, 1 if run.quick else 3) for name, code in _READERS.items()}
             seconds, memory = (ours / theirs for ours, theirs in zip(*costs.values(), strict=True))
-            run.target(f"processor time for {rows:,} rows, against pandas", 3, seconds, "times")
+            run.target(f"CPU time for {rows:,} rows, against pandas", 3, seconds, "times")
             run.target(f"memory for {rows:,} rows, against pandas", 2, memory, "times")
             for name, (seconds, memory) in costs.items():
                 lines.append(

@@ -77,7 +77,7 @@ def measure(run: parts.Run) -> None:
             clusters.lab.limit(packages.EDGE, MEGABITS)
             seconds, size = scientist.train(app), sum(wheel.size for wheel in wheels)
             line_seconds = 8 * size / (MEGABITS * MB)
-            title = "the first round on a cold edge, against the line's time and uv pip install"
+            title = "the first round on a cold edge, against the transfer time and uv pip install"
             run.target(title, 1.5, seconds / (line_seconds + uv_seconds), "times")
             rows = {
                 f"{size // MB} MB at {MEGABITS} Mbit/s": line_seconds,

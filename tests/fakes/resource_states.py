@@ -185,7 +185,7 @@ def _datasets() -> Iterator[tuple[str, State]]:
         return State(manifest | {"status": status.manifest()}, *tools)
 
     present = owner_objects.Volume(exists=True)
-    missing = owner_objects.Volume(exists=False, message="the claim does not exist")
+    missing = owner_objects.Volume(exists=False, message="the PVC does not exist")
     yield "dataset that is available", dataset(0, present, "", "Current", "Healthy")
     yield "dataset without a volume", dataset(0, missing, "", "InProgress", "Progressing")
     yield "dataset without a hub", dataset(0, present, "the hub is unreachable", "InProgress", "Progressing")

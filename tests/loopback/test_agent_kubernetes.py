@@ -381,7 +381,7 @@ async def test_the_owner_reads_that_the_hub_was_installed_anew(
         message = (await cluster.condition("EdgeDataset", "Connected", "False"))["message"]
         assert message.startswith(f"the hub at {address} has another CA, sha256:")
         assert the_hub.authority.pin not in message, "it names the CA that the hub shows now"
-        assert "join again with the line that `hanse token create` prints" in message
+        assert "join again with the command that `hanse token create` prints" in message
         assert not task.done(), "a proxy could send the same answer"
 
 

@@ -60,8 +60,8 @@ async def test_a_full_claim_is_reported_and_the_client_starts_once_there_is_room
     async with agent.working():
         agent.hub.want(assignment)
         first = await cluster.until("Pod", bool, FETCHING)
-        await end(cluster, first, build_request.TRY_AGAIN, "StorageFull", "the claim is full")
-        assert (await agent.hub.hear_state("PREPARING", "the claim is full")).reason == "StorageFull"
+        await end(cluster, first, build_request.TRY_AGAIN, "StorageFull", "the PVC is full")
+        assert (await agent.hub.hear_state("PREPARING", "the PVC is full")).reason == "StorageFull"
         assert await cluster.left() == []
 
         name = first["metadata"]["name"]

@@ -513,8 +513,8 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
     assert left.stdout.startswith(
         "left the federation; deleted the agent, its credentials, permissions and configuration\n"
         "the hub could not be notified: it lists zurich as disconnected, and trainings may wait for it; "
-        "its operator ends that with `hanse clusters expel zurich`\n"
-        "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with datasets that were fetched, "
+        "its administrator ends that with `hanse clusters expel zurich`\n"
+        "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, PVCs with datasets that were fetched, "
         "and the default-deny NetworkPolicy stay;"
     )
     assert left.stdout.endswith("removes it with `kubectl delete edgecluster zurich`\n")
@@ -615,7 +615,7 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
     assert "the agent is not connected" in first.stderr, first.output
     refused = cluster.hanse("join", *options)
     assert (refused.exit_code, refused.stderr) == (
-        2, "hanse: missing --token; use the whole line that `hanse token create` prints\n",
+        2, "hanse: missing --token; use the whole command that `hanse token create` prints\n",
     )  # fmt: skip
 
     async def settle(api: client.Client) -> None:
@@ -1018,7 +1018,7 @@ def test_an_agent_that_does_not_end_holds_up_no_one_who_leaves(cluster: Terminal
     assert left.stderr == (
         "hanse: pods of namespace stuck still run after 1 s; see `kubectl -n stuck get pods`, and run this "
         "again; the hub could not be notified: it lists this cluster as disconnected, and trainings may "
-        "wait for it; its operator ends that with `hanse clusters expel NAME`\n"
+        "wait for it; its administrator ends that with `hanse clusters expel NAME`\n"
     )
     cluster.do(lambda api: api.delete("Namespace", "stuck"))
 

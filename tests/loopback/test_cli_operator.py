@@ -240,7 +240,7 @@ def test_doctor_finds_faults_in_the_objects_of_an_edge(hub: Terminal) -> None:
         "patch pods/status\n",
         "failed  certificates: the agent has no certificate",
         "failed  storage: there is no StorageClass fast",
-        "warning gate: it has no claim",
+        "warning gate: it has no PVC",
         "failed  network policies: missing: hanse-gate",
         "warning offers: there is no EdgePolicy",
     ):
@@ -260,7 +260,7 @@ def test_doctor_names_the_node_that_the_gate_depends_on(hub: Terminal) -> None:
         (own,) = (finding for finding in findings if finding["name"] == "node loss")
         return own["result"], own["found"]
 
-    assert finding() == ("failed", "claim hanse-gate does not exist, so no new agent starts")
+    assert finding() == ("failed", "PVC hanse-gate does not exist, so no new agent starts")
     gate_claim = claim("hanse-gate", "tied")
     gate_claim["spec"]["volumeName"] = "disk"
     term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": ["left"]}]}
@@ -272,7 +272,7 @@ def test_doctor_names_the_node_that_the_gate_depends_on(hub: Terminal) -> None:
         gate_claim,
         {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": "disk"}, "spec": disk},
     )
-    assert finding() == ("failed", "the volume of claim hanse-gate is on a node that no longer exists")
+    assert finding() == ("failed", "the volume of PVC hanse-gate is on a node that no longer exists")
     ready = {"conditions": [{"type": "Ready", "status": "True"}]}
     for name in ("left", "right"):
         metadata = {"name": name, "labels": {"kubernetes.io/hostname": name}}

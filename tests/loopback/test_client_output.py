@@ -130,7 +130,8 @@ def test_an_aggregator_that_does_not_ask_gets_no_such_frame(
 
 
 @pytest.mark.parametrize(
-    ("offer", "words"), [(pb.OUTPUT_OFFER_FILTERED, "a release"), (pb.OUTPUT_OFFER_UNSPECIFIED, "older than")]
+    ("offer", "words"),
+    [(pb.OUTPUT_OFFER_FILTERED, "an egress policy"), (pb.OUTPUT_OFFER_UNSPECIFIED, "older than")],
 )
 def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog, offer: int, words: str) -> None:
     output = client_output.ClientOutput("demo/hospitals")

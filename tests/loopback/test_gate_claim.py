@@ -76,7 +76,7 @@ class AgentDeployment:
         starting = asyncio.create_task(self.start(storage_class))
         await self.end_trial("Succeeded")
         await self.cluster.until("Deployment", lambda agent: agent["spec"]["template"]["spec"] != before)
-        assert starting.cancel(), "it does not work without the claim meanwhile"
+        assert starting.cancel(), "it does not work without the PVC meanwhile"
 
 
 @pytest.fixture
@@ -183,7 +183,7 @@ async def test_a_claim_that_is_being_deleted_is_awaited_and_made_anew(edge: Agen
 async def test_only_a_claim_that_no_pod_can_mount_is_taken_out_again(edge: AgentDeployment) -> None:
     before = await edge.pod_spec()
     await edge.start_until_replaced("gp2")
-    assert await gate_mounts.find_fault(edge.api, edge.namespace) == "claim hanse-gate has no volume"
+    assert await gate_mounts.find_fault(edge.api, edge.namespace) == "PVC hanse-gate has no volume"
     await edge.api.patch(*CLAIM, edge.namespace, {"spec": {"volumeName": "disk"}})
     assert await gate_mounts.find_fault(edge.api, edge.namespace) == ""
     await gate_mounts.remove(edge.api, edge.namespace)

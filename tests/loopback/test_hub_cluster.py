@@ -124,7 +124,7 @@ async def test_an_aggregator_runs_the_image_that_its_training_names_if_that_is_a
     accepted = await scene.condition("Accepted", "False")
     assert accepted["reason"] == "ImageNotAllowed"
     assert "the hub's own image (hanse/coordinator) only" in accepted["message"]
-    assert "ask the hub's operator to add it to kubernetes.aggregator_images" in accepted["message"]
+    assert "ask the hub administrator to add it to kubernetes.aggregator_images" in accepted["message"]
     assert not await scene.jobs()
     await scene.end("a")
     leader = await scene.led_by("b", aggregator_images=("registry.example/apps/*@sha256:*",))

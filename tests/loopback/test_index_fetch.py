@@ -128,7 +128,7 @@ def test_a_declared_file_is_left_to_an_upload(hub: Hub) -> None:
 def test_a_full_disk_gives_a_sentence_and_the_next_try_succeeds(hub: Hub) -> None:
     with disks.mounted(hub.place, 4) as disk:
         disk.fill()
-        with pytest.raises(index_fetch.Incomplete, match="enlarge the claim"):
+        with pytest.raises(index_fetch.Incomplete, match="enlarge the PVC"):
             hub.fetch(store=disk.path / "store")
         disk.make_room()
         assert hub.fetch(store=disk.path / "store")

@@ -95,7 +95,10 @@ def train(message_id: str, view: messages.View, model: dict[str, Any] = MODEL) -
 @pytest.mark.promise("A gate whose training requires secure aggregation sends no update without masks.")
 async def test_no_kind_of_message_gets_a_plain_update(edge: fakes.FilteredEdge) -> None:
     for kind in ("train", "train.custom"):
-        assert "without masks" in (await answer_to(edge, fakes.message(kind, MODEL, kind))).error.reason
+        assert (
+            "without secure aggregation"
+            in (await answer_to(edge, fakes.message(kind, MODEL, kind))).error.reason
+        )
     for kind in ("evaluate", "query"):
         reply = await edge.exchange(fakes.message(kind, MODEL, kind), fakes.records(UPDATE))
         assert not list(codec.entries_of(reply.header))
@@ -263,7 +266,7 @@ async def test_a_hub_that_sends_no_plan_is_told_of_further_arrays(open_edge: fak
     ("kind", "has_own_arrays", "cause"),
     [
         ("query", True, "does not allow"),
-        ("query", False, "need arrays"),
+        ("query", False, "needs arrays"),
         ("train", False, "only arrays of integers"),
     ],
 )

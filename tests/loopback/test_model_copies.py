@@ -151,7 +151,7 @@ def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(
         receiving = thread.submit(copying.receive, sender.server_address, claim.with_name("copy"), claim)
         sender.serve_forever(0.01)
         assert isinstance(receiving.exception(), copying.NoSource)
-    assert "cannot be read from their claim" in sender.failure
+    assert "cannot be read from their PVC" in sender.failure
 
 
 def test_a_pod_whose_source_never_answers_ends_with_the_cause(claim: Path) -> None:

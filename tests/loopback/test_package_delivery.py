@@ -204,7 +204,7 @@ def test_an_upload_continues_where_it_broke_off_and_replaces_a_damaged_blob(app:
 
 def test_an_upload_that_cannot_fit_does_not_begin(tmp_path: Path) -> None:
     (answer,) = receive(tmp_path, [locks.Blob("huge.whl", "0" * 64, 10**18)], b"")
-    assert "enlarge the claim" in answer["error"]
+    assert "enlarge the PVC" in answer["error"]
 
 
 def test_an_aggregator_waits_for_a_missing_blob_with_a_sentence(app: App, tmp_path: Path) -> None:
@@ -326,12 +326,12 @@ def test_a_full_disk_at_the_hub_gives_one_sentence_to_the_upload_and_to_the_aggr
             *("--link", str(tmp_path / "link"), "--last-words", str(tmp_path / "last-words")),
         ]
         disk.fill()
-        assert "enlarge the claim" in receive(disk.path / "store", [app.table], TABLE)[-1]["error"]
+        assert "enlarge the PVC" in receive(disk.path / "store", [app.table], TABLE)[-1]["error"]
         disk.make_room()
         assert receive(disk.path / "store", [app.table], TABLE)[-1] == {"stored": 1}
         disk.fill()
         assert preparation.main(arguments) == final_report.NO_ROOM
-        assert "the claim is full" in (tmp_path / "last-words").read_text()
+        assert "the PVC is full" in (tmp_path / "last-words").read_text()
         disk.make_room()
         assert preparation.main(arguments) == 0
 

@@ -147,14 +147,14 @@ def test_files_are_copied_into_a_claim(
     command = ("datasets", "upload", str(source), "heart", "-n", NAMESPACE, "--image", "python:3")
     copied = cluster.hanse(*command)
     assert copied.exit_code == 0, copied.output
-    assert copied.stdout == "2 files copied into claim heart (5120003 bytes)\n"
+    assert copied.stdout == "2 files copied into PVC heart (5120003 bytes)\n"
     assert (node.claim / "ward" / "scans").read_bytes() == (source / "ward" / "scans").read_bytes()
 
     (source / "rows.csv").write_text("1,3")
     refused = cluster.hanse(*command)
     assert (refused.exit_code, refused.stderr) == (
         2,
-        "hanse: nothing was sent, because claim heart contains rows.csv with other content; to replace such "
+        "hanse: nothing was sent, because PVC heart contains rows.csv with other content; to replace such "
         "files, add --replace\n",
     )
     assert (node.claim / "rows.csv").read_text() == "1,2"
@@ -188,4 +188,4 @@ def test_a_claim_that_does_not_exist(
         "datasets", "upload", str(tmp_path), "none", "-n", "default"
     )
     assert refused.exit_code == 2
-    assert "there is no claim none in namespace default" in refused.stderr
+    assert "there is no PVC none in namespace default" in refused.stderr

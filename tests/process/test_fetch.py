@@ -216,7 +216,7 @@ def test_a_volume_that_fails_is_told_from_a_bucket(server: s3.Server, tmp_path: 
     fill(server, "some", {"a": b"1"})
     pod = Pod(tmp_path, server.secret())
     (pod.claim / "incoming").write_text("no directory")
-    assert "DiskFailed: the claim's volume fails: File exists" in pod.refusal(f"{URL}/some", server.url)
+    assert "DiskFailed: the PVC's volume fails: File exists" in pod.refusal(f"{URL}/some", server.url)
 
 
 UNUSABLE = {

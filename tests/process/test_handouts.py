@@ -73,7 +73,7 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
     ("words", "sentence"),
     [
         ((), "state it with --purpose"),
-        (("../a", "--purpose", "Wear"), "is no name of a cluster"),
+        (("../a", "--purpose", "Wear"), "is not a valid cluster name"),
         (("a", "b", "--masks", "--purpose", "Wear"), "minimum"),
     ],
 )

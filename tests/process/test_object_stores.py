@@ -198,7 +198,9 @@ def test_each_refusal_is_one_sentence_with_the_next_step(server: s3.Server) -> N
             "does not speak TLS; write http://": (
                 URL, server.secret(AWS_ENDPOINT_URL=plain.replace("http", "https")),
             ),
-            "the endpoint is no URL like https://": (URL, server.secret(AWS_ENDPOINT_URL="s3.example.org")),
+            "the endpoint is not a URL like https://": (
+            URL, server.secret(AWS_ENDPOINT_URL="s3.example.org"),
+        ),
             "AWS_SECRET_ACCESS_KEY is missing; correct the Secret": (
                 URL, good | {"AWS_SECRET_ACCESS_KEY": b""},
             ),

@@ -58,7 +58,7 @@ def test_edges_with_different_rules_train_together_and_an_error_stays_at_its_edg
     table = testing.CliRunner().invoke(root.app, ["trainings", "rounds", str(results)]).output
     assert "cleveland passed the filters arrays, clipNorm, roundTo, metrics" in table
     for text in (table, run.report["message"]):
-        assert "At budapest, the release withholds all metrics." in text
+        assert "At budapest, the egress policy withholds all metrics." in text
 
 
 async def test_a_new_release_and_killed_processes_change_no_allowed_value(tmp_path: Path) -> None:

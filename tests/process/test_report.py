@@ -112,7 +112,7 @@ def test_an_edge_without_a_class_gains_on_the_rows_of_all(
     assert "predicts kind (one of 3 classes) from beak and wing, with accuracy 1.000" in page
     assert "it is better than the own model of coast, and no cluster clearly gains or loses" in page
     assert "coast has no evaluation row of the class swan" in page
-    assert "The own model of coast never predicts the class swan" in page
+    assert "The local-only baseline of coast never predicts the class swan" in page
     assert "pooled data 1.000" in page
 
 
@@ -134,6 +134,8 @@ def test_the_report_says_what_a_gate_has_held_back(tmp_path: Path, monkeypatch: 
 
     assert "the rules of kiel have held back its own model." in page
     assert "“kiel alone” could be better without its gate: release.arrays leaves out arrays" in page
-    assert "At kiel, the release withholds all metrics, because the training states no last round" in page
+    assert (
+        "At kiel, the egress policy withholds all metrics, because the training states no last round" in page
+    )
     assert "“bonn alone” could be better" not in page
     assert words(run.report()) == page  # from the stored comparison

@@ -195,7 +195,7 @@ def test_an_own_loop_gets_sums_and_averages_but_no_median(start: Starter, tmp_pa
     assert run.wait() == 1
     assert run.report["reason"] == "SingleUpdatesNeeded", run.diagnostics()
     assert "The ServerApp reads single updates (server_app.py:" in run.report["message"]
-    assert "masks drop the app's lists" in run.report["message"]
+    assert "secure aggregation drops the app's lists" in run.report["message"]
     assert_own_results(tmp_path)
 
 
@@ -214,7 +214,11 @@ def test_an_own_loop_resumes_and_is_told_what_masks_have_changed(start: Starter,
     run = start("simulate", directory, "-o", "json", environment=plan.environment)
     assert run.wait() == 0, run.diagnostics()
     assert_own_results(tmp_path)
-    for note in ("Its models follow from that average", "only their sum is real", "Masks rounded floats"):
+    for note in (
+        "Its models follow from that average",
+        "only their sum is real",
+        "Secure aggregation rounded floats",
+    ):
         assert note in run.report["message"]
 
 

@@ -166,7 +166,11 @@ def changed(**columns: Callable[[dict, np.ndarray], np.ndarray]) -> dict[str, st
         ),
         ("x ~ age", lambda t, n: 0 * n, "x has the values 0, so there are no events"),
         ("died ~ log(x)", lambda t, n: n, "bern refused: log(x) is not finite"),
-        ("died ~ x", lambda t, n: np.where(n == 4, "<2", n), "chur refused: x has cells that are no number"),
+        (
+            "died ~ x",
+            lambda t, n: np.where(n == 4, "<2", n),
+            "chur refused: x has cells that are not numbers",
+        ),
         ("died ~ weight", None, "a site lacks the column of weight"),
         ("Surv(days, died) ~ age + site", None, "site[T.chur] does not vary within a site"),
         ("died ~ C(arm, Sum)", None, "may name only a reference"),

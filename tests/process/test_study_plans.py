@@ -146,7 +146,7 @@ def test_no_difference_of_two_models_is_one_person(study, models: str, node_conf
             "x singles out a few persons",
         ),
         ({"formula": "days ~ I(age == 93)"}, "singles out too few persons"),
-        ({"include": "age"}, "age is no condition"),
+        ({"include": "age"}, "age is not a condition"),
         ({"include": "age > 200"}, "no row is left after the criterion age > 200"),
         (
             {"formula": "Surv(days, died) ~ arm:log(days)", "family": "cox"},
@@ -468,7 +468,9 @@ def test_masks_lift_nothing_at_a_site_that_withholds_a_model(study) -> None:
     assert "error" not in study(sites, masked, models="crude: died ~ arm", **config)
 
     error = study(sites, masked, models="a: died ~ dose", **config)["error"]
-    assert error.startswith("site sion refused: died singles out too few persons, and masks cannot hide")
+    assert error.startswith(
+        "site sion refused: died singles out too few persons, and secure aggregation cannot hide"
+    )
 
     config = {"formula": "days ~ age", "family": "gaussian", "table-one": "C(died)"}
     result = study(sites, masked, models="a, binomial: died ~ dose", **config)

@@ -88,7 +88,7 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     coerced = [
         name
         for name in schema.numbers
-        if any(text.startswith(f"{name} has cells that are no number") for text in use["warnings"])
+        if any(text.startswith(f"{name} has cells that are not numbers") for text in use["warnings"])
     ]
     table = table.assign(**{name: pd.to_numeric(table[name], errors="coerce") for name in coerced})
     low, high = _usual_range(table, schema.inputs, schema, template, dates=schema.dates)

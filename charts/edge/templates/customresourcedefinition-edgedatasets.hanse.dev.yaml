@@ -90,8 +90,8 @@ spec:
                   at any time; running clients are replaced.
                 properties:
                   persistentVolumeClaim:
-                    description: persistentVolumeClaim is a claim of this namespace. No default. May change at any
-                      time; running clients are replaced.
+                    description: persistentVolumeClaim is a PersistentVolumeClaim (PVC) in this namespace. No default.
+                      May change at any time; running clients are replaced.
                     properties:
                       claimName:
                         description: claimName is the PersistentVolumeClaim's name. Required. At most 253 characters.
@@ -144,7 +144,7 @@ spec:
                         type: string
                       volumeHandle:
                         description: volumeHandle is always refused. Make a PersistentVolume with this handle, and
-                          name its claim instead. No default. At most 1024 characters. May change at any time; running
+                          name its PVC instead. No default. At most 1024 characters. May change at any time; running
                           clients are replaced.
                         maxLength: 1024
                         minLength: 1
@@ -161,9 +161,9 @@ spec:
                     - driver
                     type: object
                   s3:
-                    description: s3 is an S3 bucket, whose objects are copied into a claim that clients mount. A
-                      change copies them again and ends running clients, which wait for it. No default. May change
-                      at any time.
+                    description: s3 is an S3 bucket, whose objects are copied into a PVC that clients mount. A change
+                      copies them again and ends running clients, which wait for it. No default. May change at any
+                      time.
                     properties:
                       url:
                         description: url is the bucket and prefix as s3://BUCKET/PREFIX. All objects below it are
@@ -173,10 +173,10 @@ spec:
                         pattern: ^s3://[A-Za-z0-9][A-Za-z0-9._-]*(/.*)?$
                         type: string
                       endpoint:
-                        description: endpoint is the URL of S3-compatible storage, for example https://10.0.0.5:9000;
-                          without it, Amazon's in the region. The copying Job can connect only to this address.
-                          AWS_ENDPOINT_URL of the Secret is ignored. No default. At most 512 characters. May change
-                          at any time.
+                        description: endpoint is the URL of S3-compatible storage, for example https://10.0.0.5:9000.
+                          Defaults to Amazon S3 in the bucket's region. The copying Job can connect only to this
+                          address. AWS_ENDPOINT_URL of the Secret is ignored. No default. At most 512 characters.
+                          May change at any time.
                         maxLength: 512
                         pattern: ^https?://[^\s/?#@]+/?$
                         type: string
@@ -190,7 +190,7 @@ spec:
                         type: string
                       secretName:
                         description: secretName is the Secret of this namespace with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
-                          and if needed AWS_SESSION_TOKEN and ca.crt; without it, the bucket must be public. Only
+                          and if needed AWS_SESSION_TOKEN and ca.crt. If unset, the bucket must be public. Only
                           the copying Job can read it, neither clients nor the agent. No default. At most 253 characters.
                           May change at any time.
                         maxLength: 253
@@ -198,7 +198,7 @@ spec:
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
                       sizeLimit:
-                        description: sizeLimit is the size of the claim and the most that is copied, such as 10Gi.
+                        description: sizeLimit is the size of the PVC and the most that is copied, such as 10Gi.
                           Default "10Gi". At most 31 characters. May change at any time.
                         anyOf:
                         - type: integer
@@ -208,8 +208,8 @@ spec:
                         pattern: ^[0-9]{1,18}(\.[0-9]{1,9})?(m|k|M|G|T|P|E|Ki|Mi|Gi|Ti|Pi|Ei)?$
                         x-kubernetes-int-or-string: true
                       storageClassName:
-                        description: storageClassName is the StorageClass of the claim; without it, the cluster's
-                          default. No default. At most 253 characters. May change at any time.
+                        description: storageClassName is the StorageClass of the PVC. Defaults to the cluster's
+                          default StorageClass. No default. At most 253 characters. May change at any time.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -266,7 +266,7 @@ spec:
                 properties:
                   person:
                     description: person is the column that has the same value in all rows of a person. It is also
-                      the default of privacy.recordKey. Without it, a repeating column such as patient_id counts,
+                      the default of privacy.recordKey. If unset, a repeating column such as patient_id counts,
                       or else the training's person, or else each row. For images, any name means that each folder
                       below that of a class is a person. No default. At most 100 characters. May change at any time;
                       running clients are replaced.
@@ -275,8 +275,8 @@ spec:
                     type: string
                     nullable: true
                   allow:
-                    description: allow are the only columns that templates may use; without it, all. No default.
-                      At most 300 items. May change at any time; running clients are replaced.
+                    description: allow are the only columns that templates may use. Defaults to all columns. No
+                      default. At most 300 items. May change at any time; running clients are replaced.
                     items:
                       maxLength: 100
                       minLength: 1
@@ -299,13 +299,14 @@ spec:
                 type: object
                 nullable: true
               disclosure:
-                description: disclosure has the limits by which Hanse's templates guard against small groups that
-                  arise by accident. The hub cannot override them. They do not stop a partner who chooses a training's
-                  settings to find single persons. No default. May change at any time; running clients are replaced.
+                description: 'disclosure configures statistical disclosure control: the limits by which Hanse''s
+                  templates guard against small groups that arise by accident. The hub cannot override them. They
+                  do not stop a partner who chooses a training''s settings to find single persons. No default. May
+                  change at any time; running clients are replaced.'
                 properties:
                   minimumPersons:
                     description: minimumPersons is how many persons a name, a category or a group needs; 1 switches
-                      the guard off. Without it, minimum-persons of nodeConfig applies, or else 5. No default. Range
+                      the guard off. Defaults to minimum-persons of nodeConfig, or else to 5. No default. Range
                       1 to 1000000. May change at any time; running clients are replaced.
                     maximum: 1000000
                     minimum: 1
@@ -314,7 +315,7 @@ spec:
                     nullable: true
                   personsPerTerm:
                     description: personsPerTerm is how many persons a study's model needs for each of its terms.
-                      Without it, persons-per-term of nodeConfig applies, or else 3. No default. Range 0 to 1000000.
+                      Defaults to persons-per-term of nodeConfig, or else to 3. No default. Range 0 to 1000000.
                       May change at any time; running clients are replaced.
                     maximum: 1000000
                     minimum: 0
@@ -329,12 +330,12 @@ spec:
               results:
                 description: 'results specifies where results stay at the edge: files that an app writes into its
                   working directory, and arrays that it keeps in context.state, such as personal layers. Each training
-                  has its own directory NAMESPACE/NAME there. Without it, they are removed with the training. No
-                  default. May change at any time; running clients are replaced.'
+                  has its own directory NAMESPACE/NAME there. If unset, they are removed with the training. No default.
+                  May change at any time; running clients are replaced.'
                 properties:
                   persistentVolumeClaim:
-                    description: persistentVolumeClaim is a claim of this namespace that clients can write. No default.
-                      May change at any time; running clients are replaced.
+                    description: persistentVolumeClaim is a PersistentVolumeClaim (PVC) in this namespace that clients
+                      can write. No default. May change at any time; running clients are replaced.
                     properties:
                       claimName:
                         description: claimName is the PersistentVolumeClaim's name. Required. At most 253 characters.
@@ -371,7 +372,7 @@ spec:
                   May change at any time.
                 properties:
                   unit:
-                    description: 'unit is what is protected: all data of a person, or one row. Without recordKey,
+                    description: 'unit is the unit of privacy: all data of a person, or one row. Without recordKey,
                       the rows of each table are divided by their number, and tables must not change during a training.
                       Default "Person". One of Person, Record. May change at any time; applies to trainings that
                       start afterwards.'
@@ -392,9 +393,9 @@ spec:
                     nullable: true
                   headerLines:
                     description: 'headerLines is how many lines are above the first record of each CSV file: titles,
-                      names of columns and units. Every copy gets them, so they are not protected. Without it, the
-                      header is one line, and a table is refused if that line may be a record. No default. Range
-                      0 to 100. May change at any time; applies to trainings that start afterwards.'
+                      names of columns and units. Every copy of the app gets them, so they are not protected. If
+                      unset, the header is one line, and a table is refused if that line may be a record. No default.
+                      Range 0 to 100. May change at any time; applies to trainings that start afterwards.'
                     maximum: 100
                     minimum: 0
                     type: integer
@@ -413,8 +414,8 @@ spec:
                     x-kubernetes-list-type: set
                     nullable: true
                   sharedFiles:
-                    description: sharedFiles are files or folders that every copy gets, such as codes/*.csv. They
-                      are not protected. No default. At most 32 items. May change at any time; applies to trainings
+                    description: sharedFiles are files or folders that every copy of the app gets, such as codes/*.csv.
+                      They are not protected. No default. At most 32 items. May change at any time; applies to trainings
                       that start afterwards.
                     items:
                       maxLength: 256
@@ -425,10 +426,10 @@ spec:
                     x-kubernetes-list-type: set
                     nullable: true
                   parts:
-                    description: parts is how many copies of the app run, each beside its own part. Twice the parts
-                      need half the noise, and more records alone do not lower it. Each part must have enough records
-                      for the app. A reviewed trainer always runs once. Default 30. Range 2 to 200. May change at
-                      any time; applies to trainings that start afterwards.
+                    description: parts is the number of parts for sample-and-aggregate. One copy of the app trains
+                      on each part. Twice the parts need half the noise, and more records alone do not lower it.
+                      Each part must have enough records for the app. With DP-SGD, the app runs once on all records.
+                      Default 30. Range 2 to 200. May change at any time; applies to trainings that start afterwards.
                     default: 30
                     maximum: 200
                     minimum: 2
@@ -507,10 +508,10 @@ spec:
                     x-kubernetes-list-type: map
                     nullable: true
                   copiesAtOnce:
-                    description: copiesAtOnce is how many copies run at the same time; the others wait for their
-                      turn. Without it, all. With replyTime Fixed, copies start one second into their turn, even
-                      if earlier ones still run. No default. Range 1 to 200. May change at any time; applies to
-                      trainings that start afterwards.
+                    description: copiesAtOnce is how many copies of the app run at the same time; the others wait
+                      for their turn. By default, all run at once. With replyTime Fixed, copies start one second
+                      into their turn, even if earlier ones still run. No default. Range 1 to 200. May change at
+                      any time; applies to trainings that start afterwards.
                     maximum: 200
                     minimum: 1
                     type: integer
@@ -549,7 +550,7 @@ spec:
                 description: declare is what the hub may know of the data. May change at any time.
                 properties:
                   examples:
-                    description: examples is the number of examples. Without it, the hub learns only what the app
+                    description: examples is the number of examples. If unset, the hub learns only what the app
                       reports. A rule with release or secureAggregation needs it. No default. Range 1 to 9007199254740992.
                       May change at any time.
                     maximum: 9007199254740992
@@ -557,7 +558,7 @@ spec:
                     type: integer
                     format: int64
                   schemaDigest:
-                    description: schemaDigest is the digest of the data's schema; without it, the hub does not know
+                    description: schemaDigest is the digest of the data's schema. If unset, the hub does not know
                       it. No default. At most 71 characters. May change at any time.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$

@@ -97,7 +97,7 @@ spec:
                       nullable: true
                     serve:
                       description: serve specifies whether the models of matching trainings may answer requests
-                        at this edge. Deny takes precedence over other rules. Without it, the rule allows no service.
+                        at this edge. Deny takes precedence over other rules. If unset, the rule allows no service.
                         No default. One of Allow, Deny. May change at any time.
                       enum:
                       - Allow
@@ -105,9 +105,9 @@ spec:
                       type: string
                       nullable: true
                     serveTls:
-                      description: serveTls makes model servers use HTTPS and require client certificates; without
-                        it, they use HTTP. If several rules with it select a training, the first by the names of
-                        policy and rule applies. No default. May change at any time.
+                      description: serveTls makes model servers use mutual TLS (mTLS), so that callers need a client
+                        certificate. If unset, they use HTTP. If several rules with it select a training, the first
+                        by the names of policy and rule applies. No default. May change at any time.
                       properties:
                         secretName:
                           description: secretName is a Secret in the agent's namespace with tls.crt, tls.key and
@@ -127,8 +127,8 @@ spec:
                         rule: '!self.secretName.startsWith(''hanse-'')'
                       nullable: true
                     trainings:
-                      description: trainings are the trainings that match; without it, all. No default. At most
-                        64 items. May change at any time.
+                      description: trainings are the trainings that match. Defaults to all trainings. No default.
+                        At most 64 items. May change at any time.
                       items:
                         properties:
                           hub:
@@ -158,8 +158,8 @@ spec:
                       x-kubernetes-list-type: atomic
                       nullable: true
                     creators:
-                      description: creators are patterns of the hub's users who created a training, as the hub says;
-                        without it, all. A training without a recorded creator matches only a rule that denies.
+                      description: creators are patterns of the hub's users who created a training, as the hub says.
+                        Defaults to all users. A training without a recorded creator matches only a rule that denies.
                         No default. At most 64 items. May change at any time.
                       items:
                         maxLength: 253
@@ -170,9 +170,9 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     purposes:
-                      description: purposes are patterns of a training's spec.purpose; without it, all. A training
-                        without a purpose matches only a rule that denies. No default. At most 64 items. May change
-                        at any time.
+                      description: purposes are patterns of a training's spec.purpose. Defaults to all purposes.
+                        A training without a purpose matches only a rule that denies. No default. At most 64 items.
+                        May change at any time.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -182,8 +182,8 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     datasets:
-                      description: datasets are the datasets that match, by spec.name; without it, all. No default.
-                        At most 256 items. May change at any time.
+                      description: datasets are the datasets that match, by spec.name. Defaults to all datasets.
+                        No default. At most 256 items. May change at any time.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -194,11 +194,11 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     apps:
-                      description: apps specifies which apps match; without it, all. No default. May change at any
-                        time.
+                      description: apps specifies which apps match. Defaults to all apps. No default. May change
+                        at any time.
                       properties:
                         digests:
-                          description: digests are the digests of apps; without it, every app matches. No default.
+                          description: digests are the digests of apps. If unset, every app matches. No default.
                             At most 256 items. May change at any time.
                           items:
                             maxLength: 71
@@ -211,8 +211,8 @@ spec:
                         signedBy:
                           description: signedBy are names of public keys in the ConfigMap hanse-signing-keys, whose
                             entries are called NAME or NAME.pub. One must have signed the app, and none rejected
-                            it. A hub can withhold signatures and rejections, so deny an app by its digest. Without
-                            it, no signature is needed. No default. At most 32 items. May change at any time.
+                            it. A hub can withhold signatures and rejections, so deny an app by its digest. If unset,
+                            no signature is needed. No default. At most 32 items. May change at any time.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -229,9 +229,9 @@ spec:
                       nullable: true
                     images:
                       description: images are patterns of client images in which * matches any text, for example
-                        *@sha256:* for images named by digest. Without it, all images match, but in a rule with
-                        apps.digests or apps.signedBy only the edge's own client image. No default. At most 64 items.
-                        May change at any time.
+                        *@sha256:* for images named by digest. If unset, all images match, but in a rule with apps.digests
+                        or apps.signedBy only the edge's own client image. No default. At most 64 items. May change
+                        at any time.
                       items:
                         maxLength: 1024
                         minLength: 1
@@ -241,14 +241,15 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     packages:
-                      description: 'packages limits the packages and files that an app may bring. Without it, an
-                        app may bring any, unless the rule has images or apps.signedBy and no apps.digests: then
-                        it may bring none. No default. May change at any time.'
+                      description: 'packages limits the packages and files that an app may bring. If unset, an app
+                        may bring any, unless the rule has images or apps.signedBy and no apps.digests: then it
+                        may bring none. No default. May change at any time.'
                       properties:
                         names:
                           description: names are patterns of the allowed packages, in which * matches any text.
                             Each package of the lock must match, also one that the image has. An empty list allows
-                            none; without a list, all. No default. At most 512 items. May change at any time.
+                            none. If unset, all packages are allowed. No default. At most 512 items. May change
+                            at any time.
                           items:
                             maxLength: 253
                             minLength: 1
@@ -269,8 +270,9 @@ spec:
                           nullable: true
                         fromHub:
                           description: fromHub are the hashes of the wheels that may come from the hub. All others
-                            must be in the client's image or come from the edge's mirror. Without it, any may, but
-                            none under privacy.trainer. No default. At most 512 items. May change at any time.
+                            must be in the client's image or come from the edge's mirror. If unset, any wheel may
+                            come from the hub, but none if the rule has privacy.trainer. No default. At most 512
+                            items. May change at any time.
                           items:
                             maxLength: 71
                             pattern: ^sha256:[0-9a-f]{64}$
@@ -285,7 +287,7 @@ spec:
                         rule: has(self.names) || has(self.maximumSize) || has(self.fromHub)
                       nullable: true
                     runConfig:
-                      description: runConfig fixes or limits the app's settings. Without it, the hub chooses them,
+                      description: runConfig fixes or limits the app's settings. If unset, the hub chooses them,
                         also for an app that the rule trusts by digest or signature. No default. May change at any
                         time.
                       properties:
@@ -382,8 +384,8 @@ spec:
                       type: object
                       nullable: true
                     strategies:
-                      description: strategies are the strategies that match, by name; without it, all, including
-                        an app's own ServerApp. No default. At most 64 items. May change at any time.
+                      description: strategies are the strategies that match, by name. Defaults to all strategies,
+                        including an app's own ServerApp. No default. At most 64 items. May change at any time.
                       items:
                         maxLength: 128
                         minLength: 1
@@ -393,8 +395,8 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     privacy:
-                      description: privacy is the privacy that a training must promise; without it, none. No default.
-                        May change at any time.
+                      description: privacy is the privacy that a training must promise. If unset, no promise is
+                        needed. No default. May change at any time.
                       properties:
                         differentialPrivacy:
                           description: differentialPrivacy is the differential privacy that a training must promise.
@@ -415,7 +417,7 @@ spec:
                           nullable: true
                         secureAggregation:
                           description: secureAggregation refuses matching trainings without secure aggregation,
-                            even if another rule allows them. Without it, the gate believes the hub's list of the
+                            even if another rule allows them. If unset, the gate believes the hub's list of the
                             members of a sum. No default. May change at any time.
                           properties:
                             knownMembers:
@@ -424,9 +426,9 @@ spec:
                                 key from `hanse gate key`; all owners should list the same. If a round asks n of
                                 them, (n + knownMembers) / 2, rounded down, must stay to its end. Set it to the
                                 number of all members: with fewer, the hub can subtract two rounds. Above 7, a round
-                                takes longer in large federations. Unless the rule has a release, metrics leave
-                                only in the last round, with 4 decimals. Default 3. Range 3 to 100. May change at
-                                any time.'
+                                takes longer in large federations. Unless the rule has an egress policy (release),
+                                metrics leave only in the last round, with 4 decimals. Default 3. Range 3 to 100.
+                                May change at any time.'
                               maximum: 100
                               minimum: 3
                               type: integer
@@ -454,11 +456,12 @@ spec:
                           type: object
                           nullable: true
                         trainer:
-                          description: trainer trusts the rule's apps to clip each person's change. On a private
-                            dataset, such an app runs once, and the gate adds noise to its sum. Other datasets are
+                          description: 'trainer enables DP-SGD: the owner trusts the rule''s apps to clip each person''s
+                            gradient. On a private dataset, such an app runs once, and the gate adds noise to its
+                            sum. Unlike usual DP-SGD, each round is one step on all persons. Other datasets are
                             refused, and so are trainings under release.filters. The rule needs apps, and images
-                            without *. Without this field, copies of the app run. No default. One of Reviewed. May
-                            change at any time.
+                            without *. If unset, a private dataset uses sample-and-aggregate. No default. One of
+                            Reviewed. May change at any time.'
                           enum:
                           - Reviewed
                           type: string
@@ -471,7 +474,7 @@ spec:
                           || has(self.trainer)
                       nullable: true
                     limits:
-                      description: limits are the most that a training may use; without it, there is no limit. No
+                      description: limits are the most that a training may use. If unset, there is no limit. No
                         default. May change at any time.
                       properties:
                         cpu:
@@ -549,9 +552,9 @@ spec:
                       description: queue lets Kueue decide when clients run. Without Kueue they run at once, and
                         the policy's status says QueueIgnored. An edge on a single machine refuses the training.
                         If several rules with a queue allow a training, the first by the names of policy and rule
-                        applies. A change moves clients when they wait. For a private dataset, one Job holds the
-                        quota of all copies with pods that are never scheduled. That does not work beside a LocalQueue
-                        named default. No default. May change at any time.
+                        applies. A change moves clients when they wait. With sample-and-aggregate, one Job holds
+                        the quota of all copies of the app with pods that are never scheduled. That does not work
+                        beside a LocalQueue named default. No default. May change at any time.
                       properties:
                         name:
                           description: 'name is a LocalQueue in the agent''s namespace. Its ClusterQueue must cover
@@ -562,8 +565,8 @@ spec:
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                           type: string
                         priorityClass:
-                          description: priorityClass is a WorkloadPriorityClass; without it, the priority of the
-                            pod applies. No default. At most 63 characters. May change at any time.
+                          description: priorityClass is a WorkloadPriorityClass. If unset, the priority of the pod
+                            applies. No default. At most 63 characters. May change at any time.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -574,8 +577,8 @@ spec:
                       type: object
                       nullable: true
                     release:
-                      description: 'release is the egress policy: what may leave the edge. Without it, all that
-                        the app sends. No default. May change at any time.'
+                      description: 'release is the egress policy: what may leave the edge. If unset, everything
+                        that the app sends leaves. No default. May change at any time.'
                       properties:
                         arrays:
                           description: arrays are the arrays that may leave in replies to train messages, by name;
@@ -610,7 +613,7 @@ spec:
                           nullable: true
                         repliesPerRound:
                           description: 'repliesPerRound bounds a training that needs an approval: the app may answer
-                            this many messages for each round that the owner saw, and 10 more. Without it, 2. No
+                            this many messages for each round that the owner saw, and 10 more. Defaults to 2. No
                             default. Range 1 to 10000. May change at any time.'
                           maximum: 10000
                           minimum: 1
@@ -673,17 +676,17 @@ spec:
                           nullable: true
                         integerClipNorm:
                           description: integerClipNorm is the same limit for all arrays of integers and booleans,
-                            such as BatchNorm's counters of batches. Without it, they are clipped to clipNorm, separately
+                            such as BatchNorm's counters of batches. If unset, they are clipped to clipNorm, separately
                             from the floats. No default. At most 42 characters. May change at any time.
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
                           nullable: true
                         epsilon:
-                          description: 'epsilon is the most that one training spends of a private dataset''s budget;
-                            without it, all. On such a dataset, clipNorm (default: 0.1) limits the change of each
-                            copy, or for a reviewed trainer of each person. Other datasets are refused. No default.
-                            At most 42 characters. May change at any time.'
+                          description: 'epsilon is the most that one training spends of a private dataset''s budget.
+                            Defaults to the whole budget. On such a dataset, clipNorm (default: 0.1) limits the
+                            change of each copy of the app (sample-and-aggregate) or of each person (DP-SGD). Other
+                            datasets are refused. No default. At most 42 characters. May change at any time.'
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
@@ -747,16 +750,16 @@ spec:
                     appOutput:
                       description: appOutput specifies whether the hub gets what a ClientApp prints and logs, also
                         after a crash. Every rule that selects the training must say Allow. Nothing leaves under
-                        a release, from a private dataset, or with spec.privacy or spec.confidential. Defaults to
-                        Deny. No default. One of Allow, Deny. May change at any time.
+                        an egress policy (release), from a private dataset, or with spec.privacy or spec.confidential.
+                        Defaults to Deny. No default. One of Allow, Deny. May change at any time.
                       enum:
                       - Allow
                       - Deny
                       type: string
                       nullable: true
                     schedule:
-                      description: schedule specifies when clients may run; without it, always. No default. May
-                        change at any time.
+                      description: schedule specifies when clients may run. If unset, they may run at any time.
+                        No default. May change at any time.
                       properties:
                         windows:
                           description: 'windows are when clients may run, each as days, times and zone: Mon-Fri
@@ -973,20 +976,20 @@ spec:
                         agent.
                       properties:
                         columns:
-                          description: columns is spec.columns of the dataset. Set by the edge agent.
+                          description: columns is the dataset's spec.columns. Set by the edge agent.
                           properties:
                             person:
                               description: person is the column that has the same value in all rows of a person.
-                                It is also the default of privacy.recordKey. Without it, a repeating column such
-                                as patient_id counts, or else the training's person, or else each row. For images,
+                                It is also the default of privacy.recordKey. If unset, a repeating column such as
+                                patient_id counts, or else the training's person, or else each row. For images,
                                 any name means that each folder below that of a class is a person. No default. At
                                 most 100 characters. May change at any time; running clients are replaced.
                               maxLength: 100
                               minLength: 1
                               type: string
                             allow:
-                              description: allow are the only columns that templates may use; without it, all. No
-                                default. At most 300 items. May change at any time; running clients are replaced.
+                              description: allow are the only columns that templates may use. Defaults to all columns.
+                                No default. At most 300 items. May change at any time; running clients are replaced.
                               items:
                                 maxLength: 100
                                 minLength: 1
@@ -1018,8 +1021,8 @@ spec:
                           description: private is true if the gate adds noise. Set by the edge agent.
                           type: boolean
                         filtered:
-                          description: filtered is true if the gate lets only arrays and metrics leave, as under
-                            a release or masks. Set by the edge agent.
+                          description: filtered is true if the gate lets only arrays and metrics leave, as with
+                            an egress policy or secure aggregation. Set by the edge agent.
                           type: boolean
                       type: object
                     signatures:

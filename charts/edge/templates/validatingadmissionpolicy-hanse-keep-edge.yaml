@@ -58,5 +58,5 @@ spec:
 
       oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") == "true"'
     message: this would delete the audit log and the gate's keys; first remove the agent with hanse leave, or annotate
-      the claim with hanse.dev/may-delete=true
+      the PVC with hanse.dev/may-delete=true
     reason: Forbidden

@@ -84,8 +84,8 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is a model of the training by the last part of its URL, such as 20; without
-                      it, the newest one of a completed training. Name an earlier version to return to it. No default.
+                    description: version is a model of the training by the last part of its URL, such as 20. Defaults
+                      to the newest model of a completed training. Name an earlier version to return to it. No default.
                       At most 19 characters. May change at any time.
                     maxLength: 19
                     minLength: 1
@@ -199,8 +199,8 @@ spec:
                     default: {}
                 type: object
               rollout:
-                description: rollout specifies when a newer model replaces the older one; without it, always. No
-                  default. May change at any time.
+                description: rollout specifies when a newer model replaces the older one. If unset, it always does.
+                  No default. May change at any time.
                 properties:
                   metric:
                     description: metric is the evaluation metric that is compared, as the app names it. Clusters
@@ -209,7 +209,7 @@ spec:
                     minLength: 1
                     type: string
                   mode:
-                    description: mode specifies whether large or small values are better. Without it, the training's
+                    description: mode specifies whether large or small values are better. If unset, the training's
                       spec.model.keep decides if it names this metric, and otherwise the metric's name. No default.
                       One of Max, Min. May change at any time.
                     enum:
@@ -227,10 +227,10 @@ spec:
                 - metric
                 type: object
               replicas:
-                description: replicas has the number of pods. May change at any time.
+                description: replicas configures the number of pods and their autoscaling. May change at any time.
                 properties:
                   minimum:
-                    description: minimum is the least number of pods. With one, a failed node interrupts the service.
+                    description: minimum is the minimum number of pods. With one, a failed node interrupts the service.
                       Default 1. Range 1 to 1000. May change at any time.
                     default: 1
                     maximum: 1000
@@ -238,7 +238,7 @@ spec:
                     type: integer
                     format: int32
                   maximum:
-                    description: maximum is the largest number of pods; without it, the number is always minimum.
+                    description: maximum is the maximum number of pods. Defaults to minimum, which disables autoscaling.
                       No default. Range 1 to 1000. May change at any time.
                     maximum: 1000
                     minimum: 1
@@ -262,7 +262,7 @@ spec:
                   minimum: 1
                   cpuUtilization: 70
               resources:
-                description: resources are the resources of each pod; without them, small ones. May change at any
+                description: resources are the resources of each pod. Defaults to small amounts. May change at any
                   time.
                 properties:
                   requests:
@@ -292,14 +292,14 @@ spec:
                 type: object
                 default: {}
               image:
-                description: image is the container image, which has the app's packages; without it, that of the
-                  training's aggregator. The hub's operator decides which images are allowed. No default. At most
-                  1024 characters. May change at any time.
+                description: image is the container image, which has the app's packages. Defaults to the image of
+                  the training's aggregator. The hub administrator decides which images are allowed. No default.
+                  At most 1024 characters. May change at any time.
                 maxLength: 1024
                 minLength: 1
                 type: string
               predictor:
-                description: predictor is the app's function that answers, as module:function; without it, the one
+                description: predictor is the app's function that answers, as module:function. Defaults to the function
                   that the app names in its pyproject.toml. An app that is installed in the image needs it. No default.
                   At most 256 characters. May change at any time.
                 maxLength: 256
@@ -316,16 +316,17 @@ spec:
                     properties:
                       image:
                         description: image is the container image. It listens at port 8080 and has a model named
-                          `before` or `after`. The hub's operator decides which images are allowed. Required. At
-                          most 1024 characters. May change at any time.
+                          `before` or `after`. The hub administrator decides which images are allowed. Required.
+                          At most 1024 characters. May change at any time.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       replicas:
-                        description: replicas has the number of pods. May change at any time.
+                        description: replicas configures the number of pods and their autoscaling. May change at
+                          any time.
                         properties:
                           minimum:
-                            description: minimum is the least number of pods. With one, a failed node interrupts
+                            description: minimum is the minimum number of pods. With one, a failed node interrupts
                               the service. Default 1. Range 1 to 1000. May change at any time.
                             default: 1
                             maximum: 1000
@@ -333,8 +334,8 @@ spec:
                             type: integer
                             format: int32
                           maximum:
-                            description: maximum is the largest number of pods; without it, the number is always
-                              minimum. No default. Range 1 to 1000. May change at any time.
+                            description: maximum is the maximum number of pods. Defaults to minimum, which disables
+                              autoscaling. No default. Range 1 to 1000. May change at any time.
                             maximum: 1000
                             minimum: 1
                             type: integer
@@ -357,7 +358,7 @@ spec:
                           minimum: 1
                           cpuUtilization: 70
                       resources:
-                        description: resources are the resources of each pod; without them, small ones. May change
+                        description: resources are the resources of each pod. Defaults to small amounts. May change
                           at any time.
                         properties:
                           requests:
@@ -396,16 +397,17 @@ spec:
                     properties:
                       image:
                         description: image is the container image. It listens at port 8080 and has a model named
-                          `before` or `after`. The hub's operator decides which images are allowed. Required. At
-                          most 1024 characters. May change at any time.
+                          `before` or `after`. The hub administrator decides which images are allowed. Required.
+                          At most 1024 characters. May change at any time.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       replicas:
-                        description: replicas has the number of pods. May change at any time.
+                        description: replicas configures the number of pods and their autoscaling. May change at
+                          any time.
                         properties:
                           minimum:
-                            description: minimum is the least number of pods. With one, a failed node interrupts
+                            description: minimum is the minimum number of pods. With one, a failed node interrupts
                               the service. Default 1. Range 1 to 1000. May change at any time.
                             default: 1
                             maximum: 1000
@@ -413,8 +415,8 @@ spec:
                             type: integer
                             format: int32
                           maximum:
-                            description: maximum is the largest number of pods; without it, the number is always
-                              minimum. No default. Range 1 to 1000. May change at any time.
+                            description: maximum is the maximum number of pods. Defaults to minimum, which disables
+                              autoscaling. No default. Range 1 to 1000. May change at any time.
                             maximum: 1000
                             minimum: 1
                             type: integer
@@ -437,7 +439,7 @@ spec:
                           minimum: 1
                           cpuUtilization: 70
                       resources:
-                        description: resources are the resources of each pod; without them, small ones. May change
+                        description: resources are the resources of each pod. Defaults to small amounts. May change
                           at any time.
                         properties:
                           requests:
@@ -473,8 +475,8 @@ spec:
                 type: object
                 default: {}
               tls:
-                description: tls makes the pods use HTTPS and require client certificates; without it, they use
-                  HTTP. No default. May change at any time.
+                description: tls makes the pods use mutual TLS (mTLS), so that callers need a client certificate.
+                  If unset, they use HTTP. No default. May change at any time.
                 properties:
                   secretName:
                     description: secretName is a Secret with tls.crt, tls.key and ca.crt, as cert-manager makes
@@ -621,7 +623,7 @@ spec:
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the claim with its app's wheels and files, if the app brings any.
+                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
                       At most 256 characters. Set by the hub.
                     maxLength: 256
                     type: string
@@ -706,7 +708,7 @@ spec:
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the claim with its app's wheels and files, if the app brings any.
+                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
                       At most 256 characters. Set by the hub.
                     maxLength: 256
                     type: string
@@ -780,7 +782,7 @@ spec:
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the claim with its app's wheels and files, if the app brings any.
+                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
                       At most 256 characters. Set by the hub.
                     maxLength: 256
                     type: string

@@ -117,7 +117,7 @@ spec:
       ||
 
       has(volume.secret))'
-    message: Pods of the coordinator of Hanse mount ConfigMaps, Secrets, claims and empty directories only
+    message: Pods of the coordinator of Hanse mount ConfigMaps, Secrets, PVCs and empty directories only
     reason: Forbidden
   - expression: '!variables.haspods ||
 

@@ -60,7 +60,7 @@ def _certificate_path(report: bytes) -> str:
     elif snp.number(report, "cpuid_fam_id") == _MILAN_OR_GENOA:
         family = "Milan" if snp.number(report, "cpuid_mod_id") < _FIRST_GENOA_MODEL else "Genoa"
     else:
-        raise snp.NotAttested("its firmware is too old, or its processor is not Milan, Genoa or Turin")
+        raise snp.NotAttested("its firmware is too old, or its CPU is not Milan, Genoa or Turin")
     versions = (f"{_PARAMETERS[part]}SPL={value:02}" for part, value in snp.tcb_of(report, family).items())
     return f"/vcek/v1/{family}/{chip_id.hex()}?{'&'.join(versions)}"
 

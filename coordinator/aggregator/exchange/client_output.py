@@ -29,7 +29,10 @@ LINES_PER_MINUTE = 3000
 class Absence(enum.StrEnum):
     """Why the lines of a cluster do not arrive."""
 
-    FILTERED = "its owner's rule has a release, privacy or masks, so the client's lines stay at the edge"
+    FILTERED = (
+        "its owner's rule has an egress policy, differential privacy or secure aggregation, so the client's "
+        "lines stay at the edge"
+    )
     NOT_ALLOWED = "a rule of its owner lacks `appOutput: Allow`, so the client's lines stay at the edge"
     PROTECTED = "the training has spec.privacy or spec.confidential, so the client's lines stay at the edge"
     OLDER = "its Hanse is older than 0.7.0, and sends no lines"

@@ -12,8 +12,8 @@ from pathlib import Path
 _MOUNTS = Path("/proc/self/mounts")
 _TYPES = ("cifs", "smb3")
 _ADVICE = (
-    "; its volume is an SMB share, such as Azure Files by default, whose locks SQLite cannot use: "
-    "name a claim on a disk or on NFS in spec.model.store"
+    "; its volume is an SMB share, such as Azure Files by default, whose locks SQLite cannot use: name a "
+    "PVC on a disk or on NFS in spec.model.store"
 )
 
 

@@ -34,7 +34,7 @@ _OF_THE_HUB = (instructions.NODE_UNAVAILABLE, instructions.MESSAGE_EXPIRED)
 _WHY_NO_OWN_ARRAYS = {
     messages.Capability.UNKNOWN: "the gate had version 0.2.0 at the start",
     messages.Capability.AVERAGES: "the dataset is private",
-    messages.Capability.SUMS: "the owner's rule has a release",
+    messages.Capability.SUMS: "the owner's rule has an egress policy",
 }
 
 

@@ -37,7 +37,7 @@ class Rounding:
     def notes(self) -> list[str]:
         if not self._largest_error:
             return []
-        notes = [f"Masks rounded floats by up to {self._largest_error:.1e} in a round."]
+        notes = [f"Secure aggregation rounded floats by up to {self._largest_error:.1e} in a round."]
         if self._coarse_names:
             names = sentences.listed(list(self._coarse_names), 3)
             notes.append(

@@ -207,13 +207,14 @@ class Supervisor:
                 else "Hanse did not see each result, so check that the app computes nothing else from them."
             )
             notes.append(
-                f"The ServerApp read single updates{place}; with masks these are made up, and only "
-                f"{_WEIGHTED} is real. {check}"
+                f"The ServerApp read single updates{place}; with secure aggregation these are placeholders, "
+                f"and only {_WEIGHTED} is real. {check}"
             )
         if self._summed_names:
             names = sentences.listed([name[:40] for name in self._summed_names], 3)
             notes.append(
-                f"With masks, the values of {names} in single replies are made up; only their sum is real."
+                f"With secure aggregation, the values of {names} in single replies are placeholders; only "
+                "their sum is real."
             )
         return notes
 

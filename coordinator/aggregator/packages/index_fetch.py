@@ -79,7 +79,7 @@ def fetch(order: FetchRequest) -> None:
             causes = asyncio.run(_download(order, store, lacking))
     except OSError as error:
         why = f"is full; {receiver.MAKE_ROOM}" if durable.is_full(error) else f"fails: {error.strerror}"
-        raise Incomplete(f"the claim for the app's wheels {why}") from error
+        raise Incomplete(f"the PVC for the app's wheels {why}") from error
     if absent := [bundle.shown(file.name) for file in files if not store.has(file)]:
         causes.append(
             f"the hub lacks {sentences.listed(absent, 2)}, and fetches no files or pretrained models"

@@ -120,7 +120,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         code, reason, message = 1, str(reasons.TrainingReason.APP_NOT_LOADABLE), str(error)
     except OSError as error:
         code = final_report.NO_ROOM if durable.is_full(error) else final_report.NO_PACKAGES
-        why = "the claim is full; enlarge it" if durable.is_full(error) else error
+        why = "the PVC is full; enlarge it" if durable.is_full(error) else error
         reason, message = final_report.NOT_NOW, f"the app's packages cannot be unpacked: {why}"
     else:
         return 0

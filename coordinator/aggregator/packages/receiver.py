@@ -26,7 +26,7 @@ SILENCE_SECONDS = 300
 """After this time without data the program ends, because it keeps others from the store."""
 
 _BLOCK_BYTES = 256 * 1024
-MAKE_ROOM = "enlarge the claim, or delete old models and trainings"
+MAKE_ROOM = "enlarge the PVC, or delete old models and trainings"
 
 
 def why_no_room(store: package_store.Store, size: int) -> str:

@@ -76,7 +76,7 @@ def from_strategy(
     source = spec.parameters.get(INITIAL_ARRAYS)
     if source and not _REFERENCE.fullmatch(str(source)):
         raise StrategyInvalidError(
-            f"spec.strategy.parameters.{INITIAL_ARRAYS}: {source!r} is no module:function of the app"
+            f"spec.strategy.parameters.{INITIAL_ARRAYS}: {source!r} is not a module:function of the app"
         )
     if source and attested_app is not None and str(source).partition(":")[0] not in _modules_in(attested_app):
         raise StrategyInvalidError(

@@ -171,7 +171,7 @@ def check_examples(metrics: Mapping[str, object], limits: Limits) -> events.Refu
         return None
     value = metrics[EXAMPLES_KEY]
     if isinstance(value, bool) or not isinstance(value, int | float):
-        problem = f"{EXAMPLES_KEY} is no number"
+        problem = f"{EXAMPLES_KEY} is not a number"
     elif (isinstance(value, float) and not math.isfinite(value)) or value < 0:
         problem = f"{EXAMPLES_KEY} is {value}, it must be 0 or more and finite"
     elif value > limits.maximum_examples:
@@ -196,7 +196,7 @@ def check_npy_header(prefix: bytes, entry: ArrayDescription) -> events.Refused |
         header = npy.read_header(prefix)
     except ValueError as error:
         return refuse(
-            UpdateViolation.UNREADABLE, f"array {entry.name} is no readable .npy file: {error}", entry.name
+            UpdateViolation.UNREADABLE, f"array {entry.name} is not a readable .npy file: {error}", entry.name
         )
     if entry.dtype:  # Flower's older API sends neither type nor shape
         if header.dtype != npy.dtype_of(entry.dtype):
@@ -288,7 +288,7 @@ def _check_description(entry: ArrayDescription) -> events.Refused | None:
         return None
     dtype = npy.dtype_of(entry.dtype)
     if dtype is None:
-        text = f"array {entry.name} is said to be {entry.dtype[:40]}, which is no type that can be read"
+        text = f"array {entry.name} is said to be {entry.dtype[:40]}, which is not a type that can be read"
         return refuse(UpdateViolation.UNREADABLE, text, entry.name)
     if not npy.can_be_made(entry.shape, dtype):
         text = f"array {entry.name} is said to have more dimensions or bytes than numpy can count"
@@ -296,8 +296,8 @@ def _check_description(entry: ArrayDescription) -> events.Refused | None:
     data_bytes = math.prod(entry.shape) * dtype.itemsize
     if not data_bytes < entry.length_bytes <= data_bytes + npy.MAXIMUM_HEADER_BYTES:
         text = (
-            f"array {entry.name} has {entry.length_bytes} bytes, which is no {entry.dtype} array of shape"
-            f" {_format_shape(entry.shape)}"
+            f"array {entry.name} has {entry.length_bytes} bytes, which does not fit a {entry.dtype} array "
+            f"of shape {_format_shape(entry.shape)}"
         )
         return refuse(UpdateViolation.UNREADABLE, text, entry.name)
     return None

@@ -22,7 +22,7 @@ _log = logs.get_logger(__name__)
 
 _WAY_BACK = (
     "restore it from a backup, or with `hanse import`. If it is lost, run `hanse ca replace`; each owner "
-    "then confirms the new CA with one line, without a token"
+    "then confirms the new CA with one command, without a token"
 )
 
 

@@ -222,7 +222,7 @@ def _verified_key(csr_pem: bytes) -> ec.EllipticCurvePublicKey | denials.Denial:
         request = x509.load_pem_x509_csr(csr_pem)
         key = request.public_key()
     except Exception:  # a parser of untrusted bytes may raise anything
-        return _invalid("it is no certificate request in PEM")
+        return _invalid("it is not a certificate request in PEM")
     if not isinstance(key, ec.EllipticCurvePublicKey) or not isinstance(key.curve, ec.SECP256R1):
         return _invalid("its key is not an ECDSA P-256 key")
     if not request.is_signature_valid:

@@ -221,7 +221,7 @@ def certificate_condition(
         )
     if record.revoked_at:
         message = (
-            "The hub has replaced its CA. The owner confirms the new one with the line that `hanse ca "
+            "The hub has replaced its CA. The owner confirms the new one with the command that `hanse ca "
             "status` prints."
         )
         return Certificate(valid=False, reason=Reason.CA_REPLACED, message=message)

@@ -1,4 +1,5 @@
-"""The rules for join tokens. A hub operator gives one to an edge operator for one join with one key. Pure.
+"""The rules for join tokens. A hub administrator gives one to an edge operator for one join with one key.
+Pure.
 
 A token has the format `hanse_<id>.<secret>`. The id identifies it in lists and logs. The secret has 32 random
 bytes, of which the hub stores only a SHA-256 (a random secret needs no slow hash). Time and random bytes are

@@ -458,7 +458,9 @@ class EdgeQueues:
                 "The training needs no slot there while its aggregator cannot work. It takes one afterwards."
             )
         elif not edge.slots:
-            message = "It runs no trainings; ask the hub's operator to raise spec.maximumTrainings above 0."
+            message = (
+                "It runs no trainings; ask the hub administrator to raise spec.maximumTrainings above 0."
+            )
         elif edge.free_slots > 0 or uid in edge.reserved_for:
             message = "It has a free slot. The training takes it when enough other clusters have one too."
             if uid in self._app_minimums:

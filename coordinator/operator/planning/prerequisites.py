@@ -147,7 +147,7 @@ class ServerImages:
     """The images that aggregators may run.
 
     An aggregator has its training's model and identity, and its image contains the code that checks updates.
-    So the hub's operator decides about images, as the owner of an edge does for clients.
+    So the hub administrator decides about images, as the owner of an edge does for clients.
 
     default: for trainings that name none; always allowed.
     allowed: patterns of other images, in which `*` matches any text.
@@ -176,8 +176,8 @@ class ServerImages:
         """Return the sentence for an image that is not allowed."""
         hub_image = f"the hub's own image ({self.default})" if self.default else "the hub's own image"
         return (
-            f"{programs} of this hub may run {' or '.join([hub_image, *self.allowed])} only; leave "
-            f"{field} out, use an allowed one, or ask the hub's operator to add it to "
+            f"{programs} of this hub may run {' or '.join([hub_image, *self.allowed])} only; leave {field} "
+            "out, use an allowed one, or ask the hub administrator to add it to "
             "kubernetes.aggregator_images in the coordinator's configuration."
         )
 

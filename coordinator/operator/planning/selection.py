@@ -115,7 +115,7 @@ def check_accepted(training: snapshot.Training, cluster: snapshot.Cluster) -> Fi
     return Finding(
         State.EXCLUDED,
         Reason.NOT_ACCEPTED,
-        "It waits for the hub's operator to accept it; approve it with `hanse clusters approve "
+        "It waits for the hub administrator to accept it; approve it with `hanse clusters approve "
         f"{cluster.name}`.",
     )
 
@@ -460,7 +460,7 @@ _STAYS_AWAY = (
 _AGENT_DISCONNECTED = (
     "Its client takes part; its agent's link to the hub broke, and the agent reconnects by itself."
 )
-_LACKS_CA = "The hub has replaced its CA; send its owner the line that `hanse ca status` prints."
+_LACKS_CA = "The hub has replaced its CA; send its owner the command that `hanse ca status` prints."
 _DEFAULT_REFUSED_MESSAGE = "Its policy does not allow this training; ask its owner which rule would."
 _DEFAULT_FAILED_MESSAGE = "Its client could not be started; its owner finds the cause in the agent's log."
 _DEFAULT_WAITING_MESSAGE = "It cannot take part now; ask its owner when it can."

@@ -151,7 +151,7 @@ class Control(pb_grpc.ControlServicer):
         """Serve one agent until either side ends the session."""
         first = await links.hello(requests)
         if first.WhichOneof("body") != "hello":
-            raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="the first message is no hello")
+            raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="the first message is not a hello")
         version = protocol.agree(first.hello.protocol)
         if isinstance(version, denials.Denial):
             raise denials.Denied(version)
@@ -496,7 +496,7 @@ def _set_offers(offers: pb.OfferedDatasets, status: edge_clusters.Status) -> Non
 
 def _dataset_status(entry: pb.OfferedDataset) -> api.ClusterDataset:
     if not identities.is_label(entry.name):
-        raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a dataset's name is no DNS label")
+        raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="a dataset's name is not a DNS label")
     rules = entry.rules[: api.MAXIMUM_RULES]
     dataset = api.ClusterDataset(
         name=entry.name,

@@ -63,7 +63,7 @@ class Progress(pb_grpc.ProgressServicer):
         first = await links.hello(requests)
         if first.WhichOneof("body") != "hello" or not addresses.is_host_port(first.hello.exchange_address):
             raise denials.Denied(
-                denials.Reason.BAD_MESSAGE, detail="the first message is no hello with an address"
+                denials.Reason.BAD_MESSAGE, detail="the first message is not a hello with an address"
             )
         version = protocol.agree(first.hello.protocol)
         if isinstance(version, denials.Denial):

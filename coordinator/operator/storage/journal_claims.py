@@ -29,8 +29,8 @@ def with_claim_named(aggregator: snapshot.Aggregator, namespace: str, claim: str
     if not claim:
         return aggregator
     advice = (
-        f"The volume is the claim {namespace}/{claim}; `hanse models list --stored -n {namespace}` shows "
-        "what fills it."
+        f"The volume is the PVC {namespace}/{claim}; `hanse models list --stored -n {namespace}` shows what "
+        "fills it."
     )
     progress, recovering = aggregator.progress, aggregator.recovering
     if progress.reason == reasons.TrainingReason.STORAGE_FULL:

@@ -163,7 +163,7 @@ class PodLauncher:
         claim = volume.persistent_volume_claim.claim_name
         if claim in model_claims:  # a pod with one claim in two volumes may never start
             raise runtimes.WorkloadImpossible(
-                name, f"spec.server.data: {claim} is a claim for models; put the data on another one"
+                name, f"spec.server.data: {claim} is a PVC for models; put the data on another one"
             )
         one_node = await cluster_objects.is_for_one_node(self.api, training.namespace, claim)
         return (runtimes.Mount(DATA, {"persistentVolumeClaim": {"claimName": claim}}, one_node=one_node),)

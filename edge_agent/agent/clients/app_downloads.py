@@ -156,7 +156,7 @@ async def verified_download(channel: credentials.ReloadingChannel, digest: str) 
     if actual_digest != digest:
         raise BundleNotFetched(
             reasons.ClusterReason.DIGEST_MISMATCH,
-            f"the received app is {actual_digest}, and {digest} was allowed; ask the hub's operator",
+            f"the received app is {actual_digest}, and {digest} was allowed; ask the hub administrator",
             may_retry=False,
         )
     return data
@@ -180,7 +180,7 @@ async def _download(channel: credentials.ReloadingChannel, digest: str) -> bytes
                         if len(received) > bundle.MAXIMUM_ARCHIVE_BYTES:
                             raise BundleNotFetched(
                                 reasons.ClusterReason.DIGEST_MISMATCH,
-                                f"the hub sends too many bytes for app {digest}; ask its operator",
+                                f"the hub sends too many bytes for app {digest}; ask its administrator",
                                 may_retry=False,
                             )
                 finally:

@@ -135,7 +135,7 @@ class Environments:
                     prepared, binds_claim=True, near_claims=await self._claims_of(assignment.dataset)
                 )
         except errors.KubernetesError as error:
-            raise interface.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+            raise interface.RuntimeUnavailable(f"PVC {environment_mounts.CLAIM}: {error}") from error
         inputs = known_environments.Inputs.of(
             claim["metadata"]["uid"],
             prepared.lock,
@@ -173,7 +173,7 @@ class Environments:
                 "Job", self._settings.namespace, labels=kube_objects.selector(client_workloads.LABELS)
             )
         except errors.KubernetesError as error:
-            raise interface.RuntimeUnavailable(f"claim {environment_mounts.CLAIM}: {error}") from error
+            raise interface.RuntimeUnavailable(f"PVC {environment_mounts.CLAIM}: {error}") from error
         needed = (
             environment_mounts.mounted_keys(jobs.items)
             | await self._served_keys()

@@ -70,7 +70,7 @@ class StateClaims:
             key = await self._key(name, owner, claim["metadata"]["uid"])
         except errors.KubernetesError as error:
             raise interface.RuntimeUnavailable(
-                f"the client's state cannot be stored: claim {name}: {error}"
+                f"the client's state cannot be stored: PVC {name}: {error}"
             ) from error
         return {"persistentVolumeClaim": {"claimName": name}}, key
 

@@ -272,7 +272,7 @@ def why_unusable(fetch: Fetch, resource: Mapping[str, Any]) -> str:
     if metadata.get("deletionTimestamp"):
         return f"{title}, which is being deleted; it is created again once no pod mounts it"
     if status.get("phase") == "Lost":
-        return f"{title}, which has lost its volume; delete the claim, and the objects are fetched again"
+        return f"{title}, which has lost its volume; delete the PVC, and the objects are fetched again"
     if status.get("phase") == "Bound":
         return ""
     has_class = (resource.get("spec") or {}).get("storageClassName") is not None
@@ -312,7 +312,7 @@ def is_nearby(ips: Sequence[str]) -> bool:
 
 
 def _title(fetch: Fetch) -> str:
-    return f"dataset {fetch.dataset} is fetched into claim {fetch.name}"
+    return f"dataset {fetch.dataset} is fetched into PVC {fetch.name}"
 
 
 def _is_address(host: str) -> bool:

@@ -42,8 +42,8 @@ def mount(dataset: api.EdgeDataset) -> interface.Mount:
     ):
         # Up to Kubernetes 1.34, a pod with one claim in two volumes never starts.
         raise NotMountable(
-            f"dataset {spec.name} has its data and its results on the claim {data_claim.claim_name}; "
-            "name another claim in spec.results"
+            f"dataset {spec.name} has its data and its results on the PVC {data_claim.claim_name}; name "
+            "another PVC in spec.results"
         )
     source = sources.describe(spec.volume)
     if source.pod_volume is None:

@@ -60,11 +60,11 @@ async def attach(
         await _add_to_deployment(api, namespace)
         _log.info("agent restarts with the gate's claim", name=NAME)
         await asyncio.sleep(WAIT_SECONDS)
-        cause = f"the pod was not replaced by one with claim {NAME}; restart the agent"
+        cause = f"the pod was not replaced by one with PVC {NAME}; restart the agent"
     except _NoVolume as error:
         cause = str(error)
     except errors.KubernetesError as error:
-        cause = f"claim {NAME} cannot be used ({error}); correct that and restart the agent"
+        cause = f"PVC {NAME} cannot be used ({error}); correct that and restart the agent"
     problem = f"the audit log and the counts of bytes per day are lost with the agent's pod, because {cause}"
     _log.warning("gate has no claim", error=problem)
     return problem
@@ -93,7 +93,7 @@ async def _provide(
             return claim
         await asyncio.sleep(1)
     raise _NoVolume(
-        f"an earlier claim {NAME} is still being deleted; see `kubectl -n {namespace} describe pvc {NAME}`, "
+        f"an earlier PVC {NAME} is still being deleted; see `kubectl -n {namespace} describe pvc {NAME}`, "
         "then restart the agent"
     )
 
@@ -107,7 +107,7 @@ async def _prove(api: client.Client, deployment: client.Object, claim: client.Ob
         pod["securityContext"]["fsGroup"] = pods.USER
     if obstacle := await gate_claim_trial.obstacle(api, candidate, claim, node, WAIT_SECONDS):
         raise _NoVolume(
-            f"claim {NAME} cannot be mounted ({obstacle}); correct that and restart the agent, or "
+            f"PVC {NAME} cannot be mounted ({obstacle}); correct that and restart the agent, or "
             f"{_CHOOSE_A_CLASS}"
         )
 

@@ -75,7 +75,7 @@ def for_the_hub(offer: offers.Offer) -> str:
 def of_place(directory: pathlib.Path, at: machine_paths.MachinePaths) -> str:
     try:
         if not strict_paths.is_dir(directory):
-            return f"{directory} is no directory; correct its hostPath"
+            return f"{directory} is not a directory; correct its hostPath"
     except PermissionError:
         return _unreadable(directory)
     for hidden in (at.owner, at.resources, at.state, at.sockets, *map(pathlib.Path, _OF_THE_SYSTEM)):

@@ -184,7 +184,7 @@ class OwnerEvents:
             if self._free_bytes is not None and self._free_bytes < LOW_FREE_BYTES:
                 message = (
                     f"the volume of the audit log has {sentences.size(self._free_bytes)} free, and nothing "
-                    "leaves the edge when it is full; enlarge the claim hanse-gate"
+                    "leaves the edge when it is full; enlarge the PVC hanse-gate"
                 )
                 yield _Notice(policy, _Reason.AUDIT_LOG_NEARLY_FULL, "volume", message)
 

@@ -301,7 +301,7 @@ def _about_results(place: datasets.Results | None) -> list[str]:
     if place is None:
         return []
     where = (
-        f"claim {place.persistent_volume_claim.claim_name}"
+        f"PVC {place.persistent_volume_claim.claim_name}"
         if place.persistent_volume_claim is not None
         else place.host_path.path
         if place.host_path is not None

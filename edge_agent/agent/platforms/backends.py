@@ -68,8 +68,8 @@ def announced_lock(archives: app_downloads.Archives, assignment: assignments.Che
         raise NoEnvironment(str(error)) from error
     if packages != assignment.packages:
         raise NoEnvironment(
-            "the app's lock lists other packages and files than the hub has announced; ask the hub's "
-            "operator to upgrade Hanse"
+            "the app's lock lists other packages and files than the hub has announced; ask the hub "
+            "administrator to upgrade Hanse"
         )
     return files.get(locks.FILE, b"")
 

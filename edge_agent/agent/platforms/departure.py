@@ -73,7 +73,7 @@ async def cause(api: client.Client, namespace: str, pod: str) -> Cause:
 
 async def leave_receipt(api: client.Client, namespace: str) -> None:
     """Create the receipt that `hanse leave` waits for. Without it, the command asks the owner to contact the
-    hub's operator.
+    hub administrator.
     """
     labels = {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/managed-by": "hanse"}
     metadata = {"name": leaving.RECEIPT, "namespace": namespace, "labels": labels}

@@ -26,4 +26,4 @@ def claim(metadata: Mapping[str, Any], size: str, storage_class: str | None) -> 
 
 def still_deleted(claim_name: str) -> str:
     """Return why a claim cannot be created yet."""
-    return f"an earlier claim {claim_name} is still being deleted; this ends when no pod mounts it"
+    return f"an earlier PVC {claim_name} is still being deleted; this ends when no pod mounts it"

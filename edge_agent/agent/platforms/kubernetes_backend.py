@@ -270,7 +270,7 @@ class KubernetesBackend(backends.Backend):
         except errors.KubernetesError as error:
             raise interface.RuntimeUnavailable(
                 f"the edge has no gate ({error}); its owner installs it with `hanse join --apply`, or with "
-                "the manifests of the agent's release"
+                "the manifests of the agent's version"
             ) from error
         return interface.Destination(service["spec"]["clusterIP"], gate_config.PORT)
 

@@ -152,8 +152,8 @@ class ModelServers:
             if record.is_filtered and len(record.datasets) > 1:
                 # An app could carry rows on the claim to the dataset whose rule releases more.
                 raise interface.RuntimeFailure(
-                    "under a release, the models of one service stay with one dataset; create another "
-                    f"ModelService for {assignment.dataset}"
+                    "under an egress policy, the models of one service stay with one dataset; create "
+                    f"another ModelService for {assignment.dataset}"
                 )
             server.record = record
             try:

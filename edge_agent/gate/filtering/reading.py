@@ -107,8 +107,9 @@ def read_request(
     if is_training(header) and release.arrays and not arrays and not has_plan:
         if not any(codec.entries_of(header)):
             raise replies.Refused(
-                "the train message has no arrays, and under a release a reply has only those of its message; "
-                "send the model with it, and replace Flower's SecAgg+ by spec.privacy.secureAggregation"
+                "the train message has no arrays, and under an egress policy a reply has only those of its "
+                "message; send the model with it, and replace Flower's SecAgg+ by "
+                "spec.privacy.secureAggregation"
             )
         raise replies.Refused(
             "the message has no array that release.arrays names; rename the arrays or ask the edge's owner"
@@ -165,7 +166,7 @@ def read_reply(request: Request, message: codec.OutgoingMessage) -> replies.Repl
             layout, read = open_array(message, entry)
         except ValueError:  # its text can quote the app's bytes
             raise replies.Stopped(
-                f"array {array.name} is no numpy array of real numbers", replies.Cause.REPLY_UNREADABLE
+                f"array {array.name} is not a numpy array of real numbers", replies.Cause.REPLY_UNREADABLE
             ) from None
         if layout.shape != array.shape:
             raise replies.Stopped(

@@ -27,9 +27,9 @@ from federation.wire import hanse_pb2 as pb
 _KEPT_REPLY = "kept-reply-"
 
 _NOT_SUMMABLE = (
-    "the reply has arrays that the hub has not sent, and masks can add those up only if one message goes to "
-    f"at least {gate_terms.MINIMUM_MEMBERS} members, whose rules have no release and whose gates and hub are "
-    "newer than 0.2.0; change that, or remove the arrays"
+    "the reply has arrays that the hub has not sent, and secure aggregation can add those up only if one "
+    f"message goes to at least {gate_terms.MINIMUM_MEMBERS} members, whose rules have no release and whose "
+    "gates and hub are newer than 0.2.0; change that, or remove the arrays"
 )
 
 
@@ -115,7 +115,9 @@ class Masking:
         if not reading.is_training(header) and messages.text_in(header, messages.PLAN_RECORD) is None:
             return request
         if (view := messages.text_in(header)) is None:
-            raise replies.Refused("the hub asked for an update without masks; upgrade the aggregator's image")
+            raise replies.Refused(
+                "the hub asked for an update without secure aggregation; upgrade the aggregator's image"
+            )
         with self._open_member() as gate:
             request = self._add_plan(request, messages.plan_in(header))
             accepted = gate.accept(messages.parse(messages.View, view), messages.question_of(header))
@@ -172,10 +174,12 @@ class Masking:
         kinds = {array.dtype.kind for array in request.unchanged.arrays}
         if not kinds or "b" in kinds or reading.read_legacy_method(header):
             raise messages.StepRefusedError(
-                "masks need arrays of floats or integers, sent with Flower's Message API"
+                "secure aggregation needs arrays of floats or integers, sent with Flower's Message API"
             )
         if plan is not None and not plan.has_model and "f" in kinds:
-            raise messages.StepRefusedError("under a release, masks add up only arrays of integers")
+            raise messages.StepRefusedError(
+                "under an egress policy, secure aggregation adds up only arrays of integers"
+            )
         return dataclasses.replace(request, masked_plan=plan)
 
     def _encode(self, request: reading.Request, reply: replies.Reply) -> drafts.Draft:

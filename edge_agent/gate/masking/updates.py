@@ -136,7 +136,8 @@ def _add_entries(header: pb.MessageHeader, own_arrays: Sequence[replies.OwnArray
     """Give each of the app's own arrays an entry. Raises: replies.Refused."""
     if len(own_arrays) > messages.MAXIMUM_OWN_ARRAYS:
         raise replies.Refused(
-            f"masks add up at most {messages.MAXIMUM_OWN_ARRAYS:,} arrays beside the model; join them"
+            f"secure aggregation adds up at most {messages.MAXIMUM_OWN_ARRAYS:,} arrays beside the model; "
+            "join them"
         )
     records, used_names = (
         {record.name: record for record in header.records},
@@ -180,7 +181,7 @@ def _quantise_own(app_array: replies.OwnArray, grid: ring.Grid, weight: int | No
         except OverflowError:
             raise replies.Refused(
                 "an array beside the model has a value that is not finite or beyond "
-                f"{scale.limit * scale.step:.3g}, which masks cannot add; scale it down"
+                f"{scale.limit * scale.step:.3g}, which secure aggregation cannot add; scale it down"
             ) from None
 
     if layout.dtype.kind != "f":

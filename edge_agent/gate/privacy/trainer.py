@@ -32,12 +32,12 @@ def check(request: reading.Request) -> None:
     """Refuse a message that a reviewed trainer may not get. Raises: replies.Refused."""
     if request.message.total_bytes() > MAXIMUM_MESSAGE_BYTES:
         raise replies.Refused(
-            f"a reviewed trainer takes messages of up to {MAXIMUM_MESSAGE_BYTES >> 20} MiB; send only the "
+            f"a DP-SGD trainer takes messages of up to {MAXIMUM_MESSAGE_BYTES >> 20} MiB; send only the "
             "arrays that it trains"
         )
     # The gate would fill both from one array of the app. The hub could then average their noise away.
     if len({array.name for array in request.unchanged.arrays}) < len(request.unchanged.arrays):
-        raise replies.Refused("two records have an array of the same name; send a reviewed trainer one model")
+        raise replies.Refused("two records have an array of the same name; send a DP-SGD trainer one model")
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -64,7 +64,9 @@ def _read_sums(reply: replies.Reply, sums: integer_grid.Reals) -> integer_grid.I
     Raises: replies.Stopped for the reply of an ordinary app, which an owner has trusted by mistake.
     """
     if reply.claimed_steps != integer_grid.STEPS:
-        raise replies.Stopped(f"the app is no trainer: it does not report {dataset_privacy.TRAINER_STEPS}")
+        raise replies.Stopped(
+            f"the app is not a DP-SGD trainer: it does not report {dataset_privacy.TRAINER_STEPS}"
+        )
     if not (np.abs(sums) <= _LARGEST_SUM).all() or (sums != np.trunc(sums)).any():
-        raise replies.Stopped("the trainer's sums are no whole numbers of steps")
+        raise replies.Stopped("the trainer's sums are not whole numbers of steps")
     return sums.astype(np.int64)

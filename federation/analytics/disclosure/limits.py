@@ -95,5 +95,5 @@ def _to_keys(names: Iterable[str]) -> frozenset[str]:
 def _read_number(node_config: Mapping[str, object], key: str, default: float) -> float:
     value = notation.number(str(node_config.get(key, default)))
     if value is None:
-        raise Withheld(f"{key} in the dataset's nodeConfig is no number; its owner must correct it")
+        raise Withheld(f"{key} in the dataset's nodeConfig is not a number; its owner must correct it")
     return value

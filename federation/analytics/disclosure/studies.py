@@ -52,8 +52,8 @@ class Reason(enum.StrEnum):
 
 REASONS: Final[Mapping[str, str]] = {
     Reason.COLUMN: "a site lacks the column of {}",
-    Reason.WORDS: "{} has cells that are no number",
-    Reason.CONDITION: "{} is no condition",
+    Reason.WORDS: "{} has cells that are not numbers",
+    Reason.CONDITION: "{} is not a condition",
     Reason.INFINITE: "{} is not finite for some rows, as log(0) is",
     Reason.NEGATIVE: "{} is a count or a time, and has negative values",
     Reason.FEW: "{} singles out too few persons",
@@ -63,8 +63,10 @@ REASONS: Final[Mapping[str, str]] = {
     Reason.IDENTIFIER: "{} singles out each person, as an id or a name does",
     Reason.OWNER: "its owner does not let templates use a column of {}",
     Reason.LEVELS: f"{{}} has more than {MAXIMUM_LEVELS} levels, or a very long one",
-    Reason.UNMASKED: "{} singles out too few persons, and masks cannot hide them at a site that withholds a "
-    "model",
+    Reason.UNMASKED: (
+        "{} singles out too few persons, and secure aggregation cannot hide them at a site that withholds a "
+        "model"
+    ),
     Reason.GROUP: "the group has too many values, a very long one, or is a column that its owner keeps",
 }
 

@@ -62,7 +62,7 @@ EXPLANATIONS: Final = {
 }
 _STEPS: Final = {
     Cause.TOO_FEW_PERSONS: "add rows",
-    Cause.RARE_CLASS: "have the owners demand secure aggregation (masks)",
+    Cause.RARE_CLASS: "have the owners demand secure aggregation",
     Cause.UNNAMED_CLASS: "merge it into another class with values",
     Cause.EXTREME_LABEL: "if these labels are codes such as 999, name them in gaps",
     Cause.SET_APART: "list columns in ignore",

@@ -149,7 +149,7 @@ def to_tree(text: str) -> tuple[ast.expr, Writer]:
         return _RulesOfR().visit(tree.body), write
     except (SyntaxError, RecursionError, MemoryError):
         hint = ", and `==` compares" if re.search(r"[^=!<>]=[^=]", text) else ""
-        raise ValueError(f"{text.strip()[:80]} is no expression{hint}") from None
+        raise ValueError(f"{text.strip()[:80]} is not an expression{hint}") from None
 
 
 class _RulesOfR(ast.NodeTransformer):
@@ -273,7 +273,7 @@ def _list_constants(node: ast.expr, write: Writer) -> tuple[Constant, ...]:
             map(_is_constant, items)
         ):
             return tuple(map(to_constant, items))
-    raise ValueError(f"{write(node)} is no list such as c(1, 2)")
+    raise ValueError(f"{write(node)} is not a list such as c(1, 2)")
 
 
 def _read_breaks(listed: list[ast.expr], options: list[ast.keyword], write: Writer) -> tuple[Any, ...]:

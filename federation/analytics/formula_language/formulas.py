@@ -82,7 +82,7 @@ def parse(text: str, family: str) -> Formula:
             time, outcome = None, _to_factor(tree, write)
     has_events = family in ("binomial", "cox")
     if outcome.is_offset or (outcome.is_category and not has_events) or (time and time.is_category):
-        raise ValueError(f"{left.strip()} is no outcome of the family {family}")
+        raise ValueError(f"{left.strip()} is not an outcome of the family {family}")
     skeleton, predictors = _split(right)
     if family == "cox" and all(factor.is_offset for factor in predictors):
         raise ValueError("the formula has no term")
@@ -114,7 +114,7 @@ def _split(right: str) -> tuple[str, tuple[Factor, ...]]:
     except (SyntaxError, RecursionError, MemoryError):
         is_formula = False
     if not is_formula:
-        raise ValueError(f"{right.strip()[:80]} is no list of terms such as `age + sex * I(age^2)`")
+        raise ValueError(f"{right.strip()[:80]} is not a list of terms such as `age + sex * I(age^2)`")
     return skeleton, tuple(factors.values())
 
 

@@ -76,6 +76,6 @@ def _parse(lines: Iterable[str]) -> Iterator[tuple[int, dict[str, Any]]]:
         if not isinstance(record, dict):
             if is_first:
                 raise Malformed(f" is JSON without one object in each line; {_ADVICE}")
-            raise Malformed(f", line {number}: this is no JSON object; correct the line")
+            raise Malformed(f", line {number}: this is not a JSON object; correct the line")
         is_first = False
         yield number, record

@@ -76,7 +76,7 @@ class Sites:
         if total[_CHECK][0] != _MARK * len(self.names):
             raise NoResult(
                 "a gate has changed the sums, and a study needs exact ones; it cannot use a private "
-                "dataset, nor a release that clips, rounds or withholds arrays"
+                "dataset, nor an egress policy that clips, rounds or withholds arrays"
             )
         by_site = {site: profiling.total([reply]) for site, reply in sorted(answered.items())}
         self.reals_by_site = {

@@ -84,7 +84,7 @@ class Schema(pydantic.BaseModel):
             fault = error.errors()[0]
             raise NoResult(f"columns.json: {'.'.join(map(str, fault['loc']))}: {fault['msg']}") from None
         except ValueError as error:
-            raise NoResult(f"columns.json is no JSON: {error}") from None
+            raise NoResult(f"columns.json is not JSON: {error}") from None
         if (schema.target is None) == (len(schema.classes) < 2):
             raise NoResult("columns.json needs either two or more classes, or a target")
         return schema

@@ -117,8 +117,8 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
         )
     if wordy := [edge for edge, part in parts.items() if part.has_words]:
         warnings.append(
-            f"{name} has cells that are no number at {_edges(wordy)}. They count as missing, unless you map "
-            "them with values in training.yaml."
+            f"{name} has cells that are not numbers at {_edges(wordy)}. They count as missing, unless you "
+            "map them with values in training.yaml."
         )
     moments = {edge: part.numbers for edge, part in parts.items() if part.numbers and edge not in codes}
     if far := _far_off({edge: part for edge, part in moments.items() if part.count >= _LEAST_ROWS}):

@@ -225,7 +225,7 @@ def _by_content(table: reading.Table, name: str) -> ColumnSummary:
     if 2 * rows_each * sum(texts[text] for text in sample if dates_and_units.date(text)) > filled:
         days = column.by_text(schema.day, np.nan)
         has_others = (~np.isnan(days)).sum() < filled
-        remarks = ["cells that are no date count as missing"] if has_others else []
+        remarks = ["cells that are not dates count as missing"] if has_others else []
         return ColumnSummary(dates=_moments(table, name, days), remarks=remarks)
     summary = _categories(table, name)
     if (

@@ -162,7 +162,7 @@ def _construct_float(loader: _Loader, node: yaml.ScalarNode) -> float:
     text = loader.construct_scalar(node).lower()
     number = float(text.replace(".inf", "inf").replace(".nan", "nan"))
     if not math.isfinite(number):
-        raise _wrong(f"{node.value[:40]} is no number that JSON has", node)
+        raise _wrong(f"{node.value[:40]} is not a number that JSON has", node)
     return int(number) if number.is_integer() and abs(number) < 2**63 else number
 
 

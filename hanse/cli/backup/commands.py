@@ -75,7 +75,7 @@ def import_(
     passphrase_file: PassphraseFile = None,
     restart_unfinished: Annotated[
         bool,
-        typer.Option("--restart-unfinished", help="Start trainings again whose journal's claim is missing."),
+        typer.Option("--restart-unfinished", help="Start trainings again whose journal's PVC is missing."),
     ] = False,
     check: Annotated[bool, typer.Option("--check", help="Check file and hub, and change nothing.")] = False,
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,

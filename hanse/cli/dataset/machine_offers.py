@@ -63,7 +63,7 @@ def offer(
     """Offer a directory as a dataset. Each training on it waits for `hanse approve`.
 
     On a machine, it writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. On a
-    cluster, it needs --from: it copies the files into the new claim NAME-data, and applies both objects. The
+    cluster, it needs --from: it copies the files into the new PVC NAME-data, and applies both objects. The
     hub learns the name, and nothing of the files. The command warns of columns that look personal.
 
     Example: `hanse datasets offer heart-disease /srv/heart --examples 123`
@@ -80,11 +80,11 @@ def offer(
     machine = machines.find(session)
     if machine is None and proposal_file is None:
         raise Refused(
-            "this machine is no edge; run `hanse join --machine` first. On a cluster, declare an "
+            "this machine is not an edge; run `hanse join --machine` first. On a cluster, declare an "
             "EdgeDataset, or add --from FILE"
         )
     if not meta.is_dns_label(name):
-        raise Refused(f"{name[:80]!r} is no name of a dataset; want 1 to 63 of a-z, 0-9 and -")
+        raise Refused(f"{name[:80]!r} is not a valid dataset name; want 1 to 63 of a-z, 0-9 and -")
     if not directory.is_dir():
         problem = "is a file; put it into a directory of its own" if directory.exists() else "does not exist"
         raise Refused(f"{directory} {problem}")
@@ -102,7 +102,7 @@ def offer(
     document: dict[str, object] = {"dataset": name, "nodeConfig": node_config}
     if machine is None:
         session.run(proposals.offer_on_cluster, namespace, proposal, directory)
-        place, document["claim"] = f"its files are in claim {proposal.claim}", proposal.claim
+        place, document["claim"] = f"its files are in PVC {proposal.claim}", proposal.claim
     else:
         file = offering.offer(session, machine, proposal, directory)
         place, document["file"] = f"its manifests are in {file}", str(file)

@@ -19,7 +19,7 @@ def upload(
     ],
     claim: Annotated[str, typer.Argument(metavar="CLAIM", help="The PersistentVolumeClaim.")],
     replace: Annotated[
-        bool, typer.Option("--replace", help="Replace files that are in the claim with other content.")
+        bool, typer.Option("--replace", help="Replace files that are in the PVC with other content.")
     ] = False,
     image: Annotated[
         str,
@@ -28,10 +28,10 @@ def upload(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Copy files into a claim, with the names that they have below DIRECTORY.
+    """Copy files into a PersistentVolumeClaim (PVC), with the names that they have below DIRECTORY.
 
-    Files that the claim contains already are not sent again, so after an interruption run the same command
-    again. If the claim contains a file with other content, nothing is sent without --replace.
+    Files that the PVC contains already are not sent again, so after an interruption run the same command
+    again. If the PVC contains a file with other content, nothing is sent without --replace.
 
     Example: `hanse datasets upload ./heart heart-data`
     """
@@ -40,5 +40,5 @@ def upload(
     sent, size, same = result.copied, result.copied_bytes, result.unchanged
     unchanged_note = f"; {same} {'was' if same == 1 else 'were'} there already" if same else ""
     count = f"{len(sent)} {'file' if len(sent) == 1 else 'files'}"
-    message = f"{count} copied into claim {claim} ({size} bytes){unchanged_note}"
+    message = f"{count} copied into PVC {claim} ({size} bytes){unchanged_note}"
     output.result(form, message, {"claim": claim, "copied": list(sent), "unchanged": same, "bytes": size})

@@ -23,7 +23,7 @@ from hanse.session.session import Session
 def approve(
     training: Annotated[
         str,
-        typer.Argument(metavar="[NAMESPACE/NAME]", help="The training; without it, list those that wait."),
+        typer.Argument(metavar="[NAMESPACE/NAME]", help="The training (default: list those that wait)."),
     ] = "",
     show: Annotated[bool, typer.Option("--show", help="Only show what the training asks for.")] = False,
     save: Annotated[

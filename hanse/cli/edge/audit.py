@@ -41,7 +41,7 @@ def show(
         list[events.Kind] | None,
         typer.Option("--event", case_sensitive=False, help="Only such events; can be repeated."),
     ] = None,
-    since: Annotated[float | None, times.option("Only lines that are younger, such as 24h.")] = None,
+    since: Annotated[float | None, times.option("Only lines newer than this, such as 24h.")] = None,
     tail: Annotated[
         int | None,
         typer.Option(

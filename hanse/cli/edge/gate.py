@@ -21,8 +21,8 @@ def key(
 ) -> None:
     """Print the fingerprint of your gate's key, for secure aggregation and attestation.
 
-    Run it with the edge's kubeconfig or on its machine. Give the line to the other owners, but not through
-    the hub or its operator. They store it with `hanse gate trust`. The key lasts as long as the gate's
+    Run it with the edge's kubeconfig or on its machine. Give the output to the other owners, but not through
+    the hub or its administrator. They store it with `hanse gate trust`. The key lasts as long as the gate's
     volume, or until `hanse gate replace-keys`.
 
     Example: `hanse gate key`
@@ -40,7 +40,7 @@ def trust(
 ) -> None:
     """Store the keys of other owners' gates, among which secure aggregation hides your updates.
 
-    Take each key from its owner, and not from the hub or its operator. The keys are in the ConfigMap
+    Take each key from its owner, and not from the hub or its administrator. The keys are in the ConfigMap
     hanse-known-members, and count for all your rules.
 
     Example: `hanse gate trust budapest=sha256:… cleveland=sha256:…`
@@ -71,7 +71,8 @@ def replace_keys(
         lines += ["The audit log has a new key. Give it to your auditors:", replaced["publicKey"].strip()]
     if "gateKey" in replaced:
         lines += [
-            "The gate has a new key for masks. Give it to the other owners, but not through the hub:",
+            "The gate has a new key for secure aggregation. Give it to the other owners, but not through "
+            "the hub:",
             replaced["gateKey"],
         ]
     output.result(form, "\n".join(lines), replaced)
@@ -100,7 +101,7 @@ def evidence(
 
     images: digests of aggregators' images that you trust, such as those of a signed version of Hanse.
 
-    minimumTcb: for each family of processors, the oldest firmware that AMD's security bulletins call safe.
+    minimumTcb: for each CPU family, the oldest firmware that AMD's security bulletins call safe.
     Hanse does not read AMD's revocation lists.
 
     The exit code is 1 if a report is refused.

@@ -75,16 +75,16 @@ def join(
     client_state: Annotated[
         edge_manifests.ClientState | None,
         typer.Option(
-            help="Where clients save their app's state and finished work: claim, a PersistentVolumeClaim for "
-            "each training, or pod, where it is lost with the pod. With pod, the audit log is lost with the "
-            "agent's pod (default: claim)."
+            help="Where clients save their app's state and finished work: claim, a PersistentVolumeClaim "
+            "for each training, or pod, where it is lost with the pod. With pod, the audit log is lost with "
+            "the agent's pod (default: claim)."
         ),
     ] = None,
     storage_class: Annotated[
         str,
         typer.Option(
             metavar="CLASS",
-            help="The StorageClass of these claims and the audit log's (default: the cluster's).",
+            help="The StorageClass of these PVCs and the audit log's (default: the cluster's).",
         ),
     ] = "",
     proxy: Annotated[

@@ -31,7 +31,7 @@ def leave(
     """Leave the federation: tell the hub, end the agent and its clients, and delete their credentials.
 
     Datasets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
-    your own claims and the claim with the audit log always stay. On a machine, it removes the service;
+    your own PVCs and the PVC with the audit log always stay. On a machine, it removes the service;
     the audit log, the budgets and your data always stay.
 
     Example: `hanse leave`
@@ -77,7 +77,7 @@ def _leave_machine(
     if plan.purged:
         output.confirm("Delete all this?", yes=yes)
     notice = machine_leaving.leave(plan, timeout=timeout)
-    lines = [notice.sentence() if notice.is_member else f"{notice.name} is no member of a federation"]
+    lines = [notice.sentence() if notice.is_member else f"{notice.name} is not a member of a federation"]
     if remaining:
         lines.append(f"still there: {', '.join(remaining)}; `hanse audit show` reads the audit log")
     is_told = notice.is_delivered if notice.is_member else None
@@ -108,15 +108,15 @@ def _lines(
         yield notice.sentence()
     if deleted and not purged:
         yield (
-            "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, claims with datasets that were "
-            "fetched, and the default-deny NetworkPolicy stay; `hanse leave --purge` deletes them, too"
+            "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, PVCs with datasets that were fetched, "
+            "and the default-deny NetworkPolicy stay; `hanse leave --purge` deletes them, too"
         )
     if leaving.named(leaving.GATE_CLAIM) in remaining:
-        yield f"the audit log stays on claim {edge_manifests.GATE}; `hanse audit show` reads it"
+        yield f"the audit log stays on PVC {edge_manifests.GATE}; `hanse audit show` reads it"
     if purged:
         yield f"the namespace stays; `kubectl delete namespace {namespace}` deletes it with all that is in it"
     if notice.is_member:
         yield (
-            "the hub still lists this cluster; its operator removes it with `kubectl delete edgecluster "
-            f"{notice.name}`"
+            "the hub still lists this cluster; its administrator removes it with `kubectl delete "
+            f"edgecluster {notice.name}`"
         )

@@ -26,7 +26,7 @@ def support_bundle(
             "-n",
             "--namespace",
             metavar="NAMESPACE",
-            help="That of the training, or where Hanse runs (default: hanse-system or hanse).",
+            help="The namespace of the training, or of Hanse (default: hanse-system or hanse).",
         ),
     ] = "",
     to: Annotated[

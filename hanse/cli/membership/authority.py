@@ -1,4 +1,4 @@
-"""`hanse ca`: shows, rotates and replaces the federation's certificate authority, for the hub's operator."""
+"""`hanse ca`: shows, rotates and replaces the federation's certificate authority."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _NEXT_STEPS = {
 
 _CONSEQUENCES = """\
 This replaces the hub's CA at once, and cannot be undone:
-  - Every edge is disconnected until its owner confirms the new CA with one line.
+  - Every edge is disconnected until its owner confirms the new CA with one command.
   - Running trainings pause until enough edges are back, and then resume. Confidential ones begin again.
   - All join tokens are deleted.
 If the key has not leaked, use `hanse ca rotate`, which disconnects nobody."""
@@ -83,7 +83,7 @@ def replace(
     timeout: Timeout = 120.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Replace a CA whose key has leaked or is lost. Each owner then confirms the new one with one line.
+    """Replace a CA whose key has leaked or is lost. Each owner then confirms the new one with one command.
 
     The hub refuses all that the old key has signed, restarts its aggregators, and deletes all join tokens.
     Clusters keep their names, state, budgets and audit logs, and need no token.
@@ -134,10 +134,11 @@ def _lines(state: ca_state.Status) -> Iterator[str]:
         yield (
             f"\nThe hub cannot trace these clusters' keys back to their join: {sentences.listed(unproven)}. "
             "Either the hub was restored, or somebody has forged their certificates. After a leak they need "
-            "a token. To mend that, send their owners the line of `hanse token create --cluster NAME`."
+            "a token. To mend that, send their owners the join command from `hanse token create --cluster "
+            "NAME`."
         )
     if any(member.standing in (Standing.UNCONFIRMED, Standing.EXPIRED) for member in state.members):
-        yield "\nOwners confirm the CA with this line. Send it over a channel that they trust:"
+        yield "\nOwners confirm the CA with this command. Send it over a channel that they trust:"
         yield state.confirmation
 
 

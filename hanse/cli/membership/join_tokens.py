@@ -1,4 +1,4 @@
-"""`hanse token`: creates, lists and revokes join tokens, for the hub's operator."""
+"""`hanse token`: creates, lists and revokes join tokens, for the hub administrator."""
 
 from __future__ import annotations
 

@@ -26,10 +26,10 @@ def create(
         typer.Option("--group", metavar="GROUP", help="A group of members; can be repeated."),
     ] = None,
     size: Annotated[
-        str, typer.Option(metavar="QUANTITY", help="The size of the claim for models (default: the hub's).")
+        str, typer.Option(metavar="QUANTITY", help="The size of the PVC for models (default: the hub's).")
     ] = "",
     storage_class: Annotated[
-        str, typer.Option(metavar="NAME", help="The StorageClass of that claim (default: the hub's).")
+        str, typer.Option(metavar="NAME", help="The StorageClass of that PVC (default: the hub's).")
     ] = "",
     only_print: Annotated[
         bool, typer.Option("--print", help="Only print the manifests, for GitOps. It needs no cluster.")
@@ -37,7 +37,7 @@ def create(
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Set up a team: a namespace with restricted pods, the roles of its members, and a claim for models.
+    """Set up a team: a namespace with restricted pods, the roles of its members, and a PVC for models.
 
     It needs the cluster's administrator. For an existing namespace, it adds what is missing. Earlier members
     stay.

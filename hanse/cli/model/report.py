@@ -36,13 +36,13 @@ def report(
             f"NAME-{reports.FILE}).",
         ),
     ] = None,
-    no_alone: Annotated[bool, typer.Option("--no-alone", help="Do not train each cluster alone.")] = False,
+    no_alone: Annotated[bool, typer.Option("--no-alone", help="Do not train local-only baselines.")] = False,
     compare: Annotated[
         bool,
         typer.Option(
             "--compare",
-            help="Train each cluster alone also on a hub, where the owners' rules decide about it, "
-            f"and in a simulation of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
+            help="Also train local-only baselines on a hub, where the owners' rules decide about them, and "
+            f"in a simulation of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
         ),
     ] = False,
     leave_out: Annotated[
@@ -72,9 +72,9 @@ def report(
 ) -> None:
     """Write one HTML file about a model: its data, its metrics by cluster and class, and how to repeat it.
 
-    The report says whether federating is worth it. For that, the first report of a simulation trains each
-    cluster's own model, and all clusters evaluate it. The app says what the model is for: `intended-use` and
-    `not-for` in `[tool.hanse]` of its pyproject.toml.
+    The report says whether federating is worth it. For that, the first report of a simulation trains a
+    local-only baseline for each cluster, and all clusters evaluate it. The app says what the model is for:
+    `intended-use` and `not-for` in `[tool.hanse]` of its pyproject.toml.
 
     Examples: `hanse report`, `hanse report cardiology/hospitals --compare --to heart.html`
     """

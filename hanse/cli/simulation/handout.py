@@ -19,7 +19,9 @@ def handout(
         list[str] | None,
         typer.Argument(metavar="[CLUSTER]...", help="The real edges (default: those of the simulation)."),
     ] = None,
-    masks: Annotated[bool, typer.Option("--masks", help="Let the hub read only the edges' sums.")] = False,
+    masks: Annotated[
+        bool, typer.Option("--masks", help="Use secure aggregation: the hub reads only the edges' sums.")
+    ] = False,
     purpose: Annotated[str, typer.Option(help="What the training is for (default: its spec.purpose).")] = "",
     run: Annotated[Path | None, typer.Option(help="The simulation's results (default: the last).")] = None,
     form: output.Form = output.Output.TEXT,

@@ -50,8 +50,8 @@ def new(
         bool,
         typer.Option(
             "--private",
-            help="With --template torch: create a trainer that clips each person's gradient, and edges that "
-            "add noise to its sums. It takes numbers and categories from CSV or Parquet files.",
+            help="With --template torch: create a DP-SGD trainer that clips each person's gradient, and "
+            "edges that add noise to its sums. It takes numbers and categories from CSV or Parquet files.",
         ),
     ] = False,
     table: Annotated[
@@ -69,8 +69,9 @@ def new(
         typer.Option(
             "--edges",
             "--sites",
-            help=f"The number of parts, up to {schemes.MAX_EDGES:,} (default: {schemes.DEFAULT_EDGES}). "
-            "For --app without --partition, the number of edges (default: as the app asks, or 2).",
+            help=f"The number of partitions, up to {schemes.MAX_EDGES:,} (default: "
+            f"{schemes.DEFAULT_EDGES}). For --app without --partition, the number of edges (default: as the "
+            "app asks, or 2).",
         ),
     ] = None,
     by: Annotated[
@@ -84,8 +85,9 @@ def new(
         float | None,
         typer.Option(
             metavar="ALPHA",
-            help="Divide each class by a Dirichlet distribution: 0.1 is very uneven, 100 almost even. The "
-            f"largest edges fill up those with fewer than {schemes.MIN_ROWS} rows.",
+            help="Make non-IID partitions, with each class divided by a Dirichlet distribution: 0.1 is "
+            "very skewed, 100 almost IID. The largest edges fill up those with fewer than "
+            f"{schemes.MIN_ROWS} rows.",
         ),
     ] = None,
     label: Annotated[
@@ -162,7 +164,7 @@ def new(
             "The hub then reads only their sums, and a small edge can add its rare classes and levels.",
         ),
     ] = False,
-    seed: Annotated[int, typer.Option(help="The same seed gives the same parts.")] = 0,
+    seed: Annotated[int, typer.Option(help="The same seed gives the same partitions.")] = 0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Create a small Flower app with its training and three edges, ready to run.
@@ -231,7 +233,7 @@ def new(
         ]
     elif app is None:
         lines = [
-            f"{directory} has a Flower app, a training and three edges with made-up data",
+            f"{directory} has a Flower app, a training and three edges with synthetic data",
             run,
             f"next      {directory / 'README.md'} describes how to train with your own data",
         ]

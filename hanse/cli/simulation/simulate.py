@@ -138,8 +138,9 @@ def simulate(
         bool,
         typer.Option(
             "--private",
-            help="Protect each person: datasets without spec.privacy get that of DIR/edges/privacy.yaml, or "
-            "else epsilon 3 for each row. The model is then compared with that of a run without privacy.",
+            help="Train with differential privacy: datasets without spec.privacy get that of "
+            "DIR/edges/privacy.yaml, or else epsilon 3 for each row. The model is then compared with that "
+            "of a run without privacy.",
         ),
     ] = False,
     masks: Annotated[
@@ -171,7 +172,7 @@ def simulate(
     page: Annotated[
         bool,
         typer.Option(
-            "--ui", help="Open a page that shows the run. In a terminal, the command then runs until Ctrl-C."
+            "--ui", help="Show the run in the web UI. In a terminal, the command then runs until Ctrl-C."
         ),
     ] = False,
     owned_edge: Annotated[
@@ -179,7 +180,7 @@ def simulate(
         typer.Option(
             "--as-owner",
             metavar="EDGE",
-            help="Play the owner of this edge: open its page, and let the training wait for your approval.",
+            help="Play the owner of this edge: open its web UI, and let the training wait for your approval.",
         ),
     ] = "",
     form: output.Form = output.Output.TEXT,
@@ -321,6 +322,6 @@ def _sum_up(
 
 def _until_interrupted() -> None:
     """Wait for Ctrl-C or SIGTERM."""
-    output.note("the page stays until you press Ctrl-C")
+    output.note("the web UI runs until you press Ctrl-C")
     with contextlib.suppress(KeyboardInterrupt):
         signal.pause()

@@ -76,8 +76,8 @@ def apply(
         typer.Option(
             "--all-wheels",
             "--all-processors",
-            help="Upload the app's wheels for each processor and Python, with and without a GPU (default: "
-            "those that the training needs on the hub and its clusters).",
+            help="Upload the app's wheels for each architecture and Python version, with and without a GPU "
+            "(default: those that the training needs on the hub and its clusters).",
         ),
     ] = False,
     logs: options.Logs = False,
@@ -90,7 +90,8 @@ def apply(
 
     After a change of the app or its settings, the training starts again at round 1. A stored model stays
     until `spec.model.keepRounds` newer ones have trained at least as long. `hanse logs --previous` shows the
-    log of the try before. The command asks before it ends a training that runs, or deletes finished rounds.
+    log of the previous attempt. The command asks before it ends a training that runs, or deletes finished
+    rounds.
 
     Examples: `hanse apply simulations/hospitals --logs`, `hanse apply -f training.yaml --dry-run`
     """

@@ -38,7 +38,7 @@ Claim = Annotated[
     typer.Option(
         "--claim",
         metavar="CLAIM",
-        help="The claim with journals of trainings whose models are stored elsewhere.",
+        help="The PVC with journals of trainings whose models are stored elsewhere.",
     ),
 ]
 CLAIM = "hanse-models"

@@ -39,7 +39,7 @@ def show(
         bool, typer.Option("-f", "--follow", help="On a cluster: show new lines until the training ends.")
     ] = False,
     previous: Annotated[
-        bool, typer.Option("-p", "--previous", help="On the hub: show the log of the try before this one.")
+        bool, typer.Option("-p", "--previous", help="On the hub: show the log of the previous attempt.")
     ] = False,
     edge_namespace: Annotated[
         str, typer.Option("--edge-namespace", metavar="NAMESPACE", help="At an edge: where its agent is.")

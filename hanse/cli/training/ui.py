@@ -50,10 +50,10 @@ def ui(
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Open a page that shows trainings, their rounds and clusters. Ctrl-C ends it.
+    """Open the web UI, which shows trainings, their rounds and clusters. Ctrl-C ends it.
 
     It shows the simulations below hanse-runs/, and what your kubeconfig lets you read on a hub. With the
-    kubeconfig of an edge, it shows the owner's page: what waits for an approval, what runs, and what has
+    kubeconfig of an edge, it shows the owner's view: what waits for an approval, what runs, and what has
     left. -n then names the agent's namespace (default: hanse). The address works in one browser.
 
     Examples: `hanse ui`, `hanse ui hanse-runs/*`, `hanse ui cardiology/hospitals`,

@@ -147,7 +147,7 @@ async def _published_head(
         ]
     except (ValueError, LookupError, TypeError, AttributeError) as error:
         raise Refused(
-            f"the annotation {meta.GROUP}/audit-head of claim {_CLAIM} is damaged; restore or remove it"
+            f"the annotation {meta.GROUP}/audit-head of PVC {_CLAIM} is damaged; restore or remove it"
         ) from error
     return max(heads, key=lambda head: head.sequence, default=None)
 
@@ -167,8 +167,8 @@ async def _reader(
         raise NoGate(f"no gate runs in namespace {namespace}")
     if claim is None:
         raise Refused(
-            f"namespace {namespace} has neither a running gate nor the claim {_CLAIM}; "
-            "choose an edge with --context, or name a simulation"
+            f"namespace {namespace} has neither a running gate nor the PVC {_CLAIM}; choose an edge with "
+            "--context, or name a simulation"
         )
     image = _annotation(claim, "reader-image")
     if not image and not (await session.api.list("Deployment", namespace, labels=_AGENT_LABELS)).items:
@@ -176,7 +176,7 @@ async def _reader(
             "no agent is installed whose image could read the log; name that image with "
             f"`kubectl -n {namespace} annotate pvc {_CLAIM} {meta.GROUP}/reader-image=IMAGE`"
         )
-    session.note(f"no gate runs, so a temporary pod reads claim {_CLAIM}")
+    session.note(f"no gate runs, so a temporary pod reads PVC {_CLAIM}")
     async with uploads.claim_pod(session, namespace, _CLAIM, image, read_only=True) as name:
         yield name, "", str(uploads.CLAIM)
 

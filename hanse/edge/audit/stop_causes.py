@@ -22,6 +22,6 @@ EXPLANATIONS = {
     "MessageRefused": "Your rule allows no answer to this message. The hub reads the same cause.",
     "RuleChanged": "You changed the rule while the reply waited. Later replies follow the new rule.",
     "Withdrawn": "The hub no longer wanted the reply, as when a round ends without your edge.",
-    "StepFailed": "The gate could not apply masks or noise, and sends nothing without them.",
+    "StepFailed": "The gate could not apply secure aggregation or noise, and sends nothing without them.",
     "GateFailed": "The gate itself had an error. Its log has the details.",
 }

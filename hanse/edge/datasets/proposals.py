@@ -112,7 +112,7 @@ def read(file: Path, name: str) -> Proposal:
         case [dataset.EdgeDataset(spec=data), policy.EdgePolicy(spec=policy.EdgePolicySpec(rules=[rule]))]:
             fault = _find_fault(name, data, rule)
         case _:
-            fault = "is no EdgeDataset with one rule"
+            fault = "is not an EdgeDataset with one rule"
     if fault:
         raise Refused(f"{file} {fault}, so nothing was offered; check the name, or ask the file's author")
     fields = {key: value for key, value in data.manifest(defaults=False).items() if key != "volume"}
@@ -169,7 +169,7 @@ def _describe_weak_choices(
     if rule.packages is not None:
         yield "the rule lets the app bring packages, which are code that no review shows"
     if rule.privacy is not None and rule.privacy.trainer is not None:
-        yield "the rule trusts the app as a reviewed trainer; the noise protects only if its code is right"
+        yield "the rule trusts the app to run DP-SGD; the noise protects only if its code is right"
     if privacy is None:
         return
     yield f"the dataset is private, so noise with epsilon {privacy.epsilon} replaces the limit of persons"
@@ -218,7 +218,7 @@ async def _create_claim(api: client.Client, namespace: str, proposal: Proposal, 
         await api.create(claim)
     elif not labels.items() <= (existing["metadata"].get("labels") or {}).items():
         raise Refused(
-            f"claim {proposal.claim} exists, and apps would read all its files; to offer them, set "
+            f"PVC {proposal.claim} exists, and apps would read all its files; to offer them, set "
             "spec.declare.examples in the file, and apply it with kubectl"
         )
 

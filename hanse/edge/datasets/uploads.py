@@ -111,7 +111,7 @@ async def claim_pod(
     existing_claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", claim, namespace))
     if existing_claim is None:
         raise Refused(
-            f"there is no claim {claim} in namespace {namespace}; create it, or choose another --namespace"
+            f"there is no PVC {claim} in namespace {namespace}; create it, or choose another --namespace"
         )
     agent = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))
     if agent is not None:
@@ -211,14 +211,14 @@ async def _send(
         if differing and not replace:
             named = sentences.listed(sorted(differing), _SHOWN)
             raise Refused(
-                f"nothing was sent, because claim {claim} contains {named} with other content; to "
-                "replace such files, add --replace"
+                f"nothing was sent, because PVC {claim} contains {named} with other content; to replace "
+                "such files, add --replace"
             )
         sizes = {path: size for path, size in listed if path not in present or path in differing}
         if (needed := sum(sizes.values())) > first["free"]:
             raise Refused(
-                f"nothing was sent, because claim {claim} has room for {first['free']} bytes, and {needed} "
-                "are needed; use a larger claim"
+                f"nothing was sent, because PVC {claim} has room for {first['free']} bytes, and {needed} "
+                "are needed; use a larger PVC"
             )
         with session.reporter.transfer("copying", needed) as advance:
             for path, size in sizes.items():
@@ -241,7 +241,7 @@ async def _answers(receiver: containers.Conversation) -> AsyncIterator[dict[str,
     while (line := await receiver.answer()) is not None:
         answer: dict[str, Any] = json.loads(line)
         if "failed" in answer:
-            raise Failed(f"the claim cannot be written to: {answer['failed']}")
+            raise Failed(f"the PVC cannot be written to: {answer['failed']}")
         yield answer
     raise Failed("the pod that received the files ended; run the command again")
 

@@ -61,7 +61,7 @@ async def _in_pod(session: Session, namespace: str, purposes: Collection[Purpose
         if _PROGRAM_MISSING not in str(error):
             raise
         raise Refused(
-            "this gate's release cannot replace its keys; run `hanse join --apply` first"
+            "this gate's version cannot replace its keys; run `hanse join --apply` first"
         ) from error
     return answer
 

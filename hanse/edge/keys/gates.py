@@ -32,7 +32,7 @@ def _read(path: Path) -> bytes:
     with path.open("rb") as file:
         content = file.read(coco.MAXIMUM_BYTES + 1)
     if len(content) > coco.MAXIMUM_BYTES:
-        raise Refused(f"{path} has more than {coco.MAXIMUM_BYTES} bytes, so it is no report; move it")
+        raise Refused(f"{path} has more than {coco.MAXIMUM_BYTES} bytes, so it is not a report; move it")
     return content
 
 

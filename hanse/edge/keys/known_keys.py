@@ -43,7 +43,7 @@ def _merge(session: Session, earlier: Mapping[str, str], entries: Sequence[str])
     keys = dict(earlier)
     for name, _, key in (entry.partition("=") for entry in entries):
         if not (meta.is_dns_label(name) and re.fullmatch(r"sha256:[0-9a-f]{64}", key)):
-            raise Refused(f"{name[:80]!r}: want NAME=KEY, with the line of that owner's `hanse gate key`")
+            raise Refused(f"{name[:80]!r}: want NAME=KEY, with the output of that owner's `hanse gate key`")
         if keys.pop(name, key) != key:
             session.note(f"{name} had another key, which this one replaces")
         if key in keys.values():

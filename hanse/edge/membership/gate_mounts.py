@@ -49,11 +49,11 @@ async def find_fault(api: client.Client, namespace: str) -> str:
         for pod in (await api.list("Pod", namespace, labels=join_progress.AGENT_PODS)).items:
             if pods.is_running(pod) and not pod["metadata"].get("deletionTimestamp"):
                 raise Refused(
-                    f"nothing was applied, because claim {name} is being deleted and would go with the "
+                    f"nothing was applied, because PVC {name} is being deleted and would go with the "
                     "agent's pod; save the audit log with `hanse audit show -o json`, then run `kubectl -n "
                     f"{namespace} delete pod {pod['metadata']['name']}` and this command again"
                 )
-    return words and f"claim {name} {words}"
+    return words and f"PVC {name} {words}"
 
 
 async def remove(api: client.Client, namespace: str) -> None:

@@ -24,8 +24,8 @@ AGENT_PODS = "app.kubernetes.io/name=hanse,app.kubernetes.io/component=agent"
 Report = Callable[[str], None]
 
 _STEPS = {
-    "gate's claim is still being deleted": f"an earlier claim {edge_manifests.GATE} is still being deleted",
-    "gate's claim is tried": f"a trial pod mounts claim {edge_manifests.GATE}; that may take two minutes",
+    "gate's claim is still being deleted": f"an earlier PVC {edge_manifests.GATE} is still being deleted",
+    "gate's claim is tried": f"a trial pod mounts PVC {edge_manifests.GATE}; that may take two minutes",
     "earlier agent is still connected": "another agent of this edge is still connected to the hub",
 }
 """Events of the agent's log, and what the owner reads for them."""
@@ -163,7 +163,7 @@ def read_log_line(line: str, cluster: str) -> tuple[str, bool]:
         case "hub is away":
             return f"no session with the hub yet: {error}; the agent tries again", False
         case "agent restarts with the gate's claim":
-            return f"the audit log is on claim {edge_manifests.GATE}; the agent restarts to mount it", False
+            return f"the audit log is on PVC {edge_manifests.GATE}; the agent restarts to mount it", False
         case "this agent is a duplicate":
             raise Failed(f"the hub refuses the agent: {error}")
         case "gate has no claim":

@@ -84,9 +84,9 @@ class JoinPlan:
         name, before = self.invitation.cluster, image_tags.read_version(self.installation.version)
         if not self.invitation.is_member:
             return (
-                f"{name} is connected. If its token did not approve it, the hub's operator does that with "
-                f"`hanse clusters approve {name}`. Next: declare a dataset and who may use it (EdgeDataset, "
-                "EdgePolicy)."
+                f"{name} is connected. If its token did not approve it, the hub administrator does that "
+                f"with `hanse clusters approve {name}`. Next: declare a dataset and who may use it "
+                "(EdgeDataset, EdgePolicy)."
             )
         if self.request.only_invitation:
             return f"{name} is connected again."
@@ -110,7 +110,7 @@ def _unpacked(request: Request) -> Request:
         return request
     if not (match := re.fullmatch(r"([^@]+)@([^/]+)/([^/]*)/([^/]+)", word)):  # never show a part of a secret
         raise Refused(
-            "the token lacks the hub's address; use the whole line that `hanse token create` prints"
+            "the token lacks the hub's address; use the whole command that `hanse token create` prints"
         )
     token, hub, name, ca_hash = match.groups()
     return dataclasses.replace(
@@ -136,7 +136,7 @@ def invitation(request: Request, installation: installed.Installed) -> edge_mani
     is_member = installation.is_member(name)
     required = {"HUB": hub, "--token": token or is_member, "--ca-hash": ca_hash, "--name": name}
     if absent := [option for option, value in required.items() if not value]:
-        raise Refused(f"missing {', '.join(absent)}; use the whole line that `hanse token create` prints")
+        raise Refused(f"missing {', '.join(absent)}; use the whole command that `hanse token create` prints")
     return edge_manifests.Invitation(
         hub,
         token,
@@ -165,9 +165,9 @@ def describe_change_of_hub(
         return ""
     way = "use another machine" if on_machine else "install a second agent: add -n NAMESPACE with a new name"
     return (
-        f"{installation.cluster} is in the federation at {installation.hub}, and this line takes it out, to "
-        f"{invited.hub}. Your rules stay, so that hub's teams get what teams of the same name were allowed. "
-        f"To be in both, {way}."
+        f"{installation.cluster} is in the federation at {installation.hub}, and this command takes it out, "
+        f"to {invited.hub}. Your rules stay, so that hub's teams get what teams of the same name were "
+        f"allowed. To be in both, {way}."
     )
 
 

@@ -106,7 +106,7 @@ class LeavePlan:
         if self.agents:
             yield "  and the agent's and its clients' credentials, permissions, configuration and logs"
         if self.loses_audit_log:
-            yield "  the audit log, which is in the agent's pod because this edge has no claim for it"
+            yield "  the audit log, which is in the agent's pod because this edge has no PVC for it"
         for item in self.purged:
             everywhere = " (of the whole cluster)" if _is_cluster_scoped(item) else ""
             yield f"  {named(item)}{everywhere}"

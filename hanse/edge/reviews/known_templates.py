@@ -73,7 +73,7 @@ class Match:
         summary = [f"This app's code is {title}, unchanged.{settings}", *promises.summary]
         if has_other_code:
             summary.append(
-                "You must also trust its packages, files and image. They are no part of the template."
+                "You must also trust its packages, files and image. They are not part of the template."
             )
         return template_promises.Answer(summary, promises.details)
 

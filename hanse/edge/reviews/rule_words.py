@@ -146,8 +146,8 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
     has_trainer = rule.privacy is not None and rule.privacy.trainer is not None
     if has_trainer:
         yield (
-            "You trust these apps as reviewed trainers: each sees all persons, and must clip each one's "
-            "change. The dataset must be private, and only noisy sums leave."
+            "You trust these apps to run DP-SGD: each sees all persons, and must clip each one's change. "
+            "The dataset must be private, and only noisy sums leave."
         )
     if rule.release is not None:
         yield from release_words.describe(rule.release)
@@ -158,7 +158,10 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
         if rule.app_output is api.Effect.ALLOW:
             yield release_words.OUTPUT_LEAVES
     if masks:
-        yield f"Updates leave only under masks, in sums of at least {masks.known_members} known gates."
+        yield (
+            f"Updates leave only with secure aggregation, in sums of at least {masks.known_members} known "
+            "gates."
+        )
     if rule.privacy and (attestation := rule.privacy.attestation):
         yield (
             "Updates go only to an attested aggregator, which must join them with those of "

@@ -1,7 +1,7 @@
 """Installs a federation on a lab's clusters: the hub, the joined edges, and each owner's resources.
 
 `hanse simulate --on` and the tests on clusters use it. It runs the commands that README gives to hub
-operators and edge owners.
+administrators and edge owners.
 """
 
 from __future__ import annotations
@@ -75,8 +75,8 @@ class Federation:
         while not (await self.kubectl(labs.HUB, *selector)).strip():
             if time.monotonic() > deadline:
                 raise SimulationFailed(
-                    "no coordinator leads the hub; see its log with "
-                    f"kubectl logs -n {HUB_NAMESPACE} deployment/hanse-coordinator"
+                    "the hub's coordinators have elected no leader; see its log with kubectl logs -n "
+                    f"{HUB_NAMESPACE} deployment/hanse-coordinator"
                 )
             await asyncio.sleep(0.5)
 

@@ -68,7 +68,7 @@ def _find_missing_module(message: str) -> str:
 def _about_module(app: Path, module: str, *, has_lock: bool) -> str:
     with contextlib.suppress(errors.AppError, OSError):
         if step := script_checks.advise_on_own_module(app, module):
-            return f"That module is no package: {step}"
+            return f"That module is not a package: {step}"
     advice = f"Add the package with {module} to dependencies in the app's {config.PROJECT_FILE}"
     return advice if has_lock else f"{advice}; if it is there, run `hanse app lock` on the app"
 

@@ -27,8 +27,8 @@ def with_approvals(session: Session, plan: scenario.Scenario, name: str) -> scen
         )
     minimum = max(spec.clusters.minimum, min(len(choices), spec.clusters.maximum))
     session.note(
-        f"--as-owner sets `approval: Manual` in the rules of {name}, and spec.clusters.minimum to {minimum}; "
-        "approve the training on the page"
+        f"--as-owner sets `approval: Manual` in the rules of {name}, and spec.clusters.minimum to "
+        f"{minimum}; approve the training in the web UI"
     )
     edges = tuple(
         dataclasses.replace(edge, resources=tuple(map(_asking, edge.resources)))

@@ -128,7 +128,7 @@ def _about_reply_times(scenario: Scenario) -> list[str]:
     if not intervals:
         return []
     return [
-        f"a release of {sentences.listed(list(intervals))} holds each reply back for up to "
+        f"an egress policy of {sentences.listed(list(intervals))} holds each reply back for up to "
         f"{max(intervals.values())} s, to hide how long the app took; replyIntervalSeconds: 0 sends at once"
     ]
 

@@ -83,7 +83,7 @@ def with_partition(
 def _change_recipe(recipe: recipes.Recipe, changes: Mapping[str, object]) -> recipes.Recipe:
     if unknown := sorted(changes.keys() - set(VARIABLE_FIELDS)):
         choices = ", ".join(setting_paths.PARTITION_SETTINGS)
-        raise SimulationError(f"partition.{unknown[0]} is no setting; there are {choices}")
+        raise SimulationError(f"partition.{unknown[0]} is not a setting; there are {choices}")
     fields = recipe.model_dump() | dict(changes)
     if str(fields["alpha"]).lower() == recipes.IID:
         fields["alpha"] = None

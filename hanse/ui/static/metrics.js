@@ -38,7 +38,7 @@ export function roundLists(record) {
         "details",
         { id: "lists" },
         el("summary", {}, `Lists of round ${record.round}: ${lists.slice(0, 3).map(({ title }) => title).join(", ")}${lists.length > 3 ? ", …" : ""}`),
-        isCut && el("p", { class: "note" }, `The page shows ${LISTS} lists and ${LIST_ITEMS} numbers of each at most. rounds.jsonl has all.`),
+        isCut && el("p", { class: "note" }, `The web UI shows ${LISTS} lists and ${LIST_ITEMS} numbers of each at most. rounds.jsonl has all.`),
         isOpen ? lists.slice(0, LISTS).map(listTable) : null,
       ),
     record?.leftOut ? el("p", { class: "note" }, record.leftOut) : null,

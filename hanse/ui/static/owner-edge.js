@@ -95,7 +95,7 @@ export class EdgeView {
 
   waiting({ waiting, decided }) {
     const item = ({ training, request, terms }) => {
-      if (!request) return el("li", {}, el("div", {}, el("h3", {}, training), note("The agent has reported only this name, so the page cannot show or approve its code. Decide about the others first, or upgrade the agent with `hanse join --apply`.")));
+      if (!request) return el("li", {}, el("div", {}, el("h3", {}, training), note("The agent has reported only this name, so the web UI cannot show or approve its code. Decide about the others first, or upgrade the agent with `hanse join --apply`.")));
       const approvals = decided.filter((row) => row.training === training && row.result === "Approved");
       const flag = approvals.some((row) => row.request === request) ? "approval expired" : approvals.length ? "changed since your approval" : "";
       return el(
@@ -121,7 +121,7 @@ export class EdgeView {
       );
     });
     for (const { name, unnamedUse } of datasets.filter((dataset) => dataset.unnamedUse)) {
-      items.push(el("li", {}, el("div", {}, el("p", {}, `${name} is ${unnamedUse}.`), note("This agent is older than the page. To stop a training, run `hanse policy stop NAMESPACE/NAME`."))));
+      items.push(el("li", {}, el("div", {}, el("p", {}, `${name} is ${unnamedUse}.`), note("This agent is older than the web UI. To stop a training, run `hanse policy stop NAMESPACE/NAME`."))));
     }
     const idle = !items.length && note("No app runs beside your data.");
     for (const training of stopped) {

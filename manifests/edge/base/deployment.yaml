@@ -129,9 +129,9 @@ spec:
           emptyDir: {sizeLimit: 1Gi}
         - name: tmp
           emptyDir: {sizeLimit: 256Mi}
-        # The gate's settings and routes, which the agent writes. Where the cluster has storage, the agent adds the claim
+        # The gate's settings and routes, which the agent writes. Where the cluster has storage, the agent adds the PVC
         # hanse-gate to both containers at /var/lib/hanse-gate/claim, unless you mount a volume there yourself.
-        # If the claim is lost, run `hanse join --apply`, or delete this Deployment and apply it again.
+        # If the PVC is lost, run `hanse join --apply`, or delete this Deployment and apply it again.
         - name: gate
           emptyDir: {sizeLimit: 10Gi}
         - name: gate-tmp

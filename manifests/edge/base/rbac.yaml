@@ -37,7 +37,7 @@ rules:
   - apiGroups: [hanse.dev]
     resources: [edgedatasets/status, edgepolicies/status]
     verbs: [patch]
-  # Runs each client as a Job, and tries the gate's claim with one.
+  # Runs each client as a Job, and tries the gate's PVC with one.
   - apiGroups: [batch]
     resources: [jobs]
     verbs: [get, list, watch, create, patch, delete]
@@ -55,7 +55,7 @@ rules:
     resources: [networkpolicies]
     verbs: [get, create, patch, delete]
   # Runs the model servers that the owner's policies allow, with their addresses and numbers of pods. Adds the
-  # gate's claim to the agent's own Deployment, and reads the gate's address.
+  # gate's PVC to the agent's own Deployment, and reads the gate's address.
   - apiGroups: [apps]
     resources: [deployments]
     verbs: [get, list, create, patch, delete]
@@ -105,7 +105,7 @@ rules:
   - apiGroups: [""]
     resources: [events]
     verbs: [list, watch, create]
-  # Checks whether a dataset's claim exists; creates claims for datasets from buckets, for clients' state, for
+  # Checks whether a dataset's PVC exists; creates PVCs for datasets from buckets, for clients' state, for
   # the gate and for the models of model servers.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]

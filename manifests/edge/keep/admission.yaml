@@ -1,4 +1,4 @@
-# While the agent is installed, nobody deletes its namespace, its definitions or the claim with its audit log.
+# While the agent is installed, nobody deletes its namespace, its definitions or the PVC with its audit log.
 # Flux and Argo CD delete what an overlay no longer has, and 0.1.0 had these objects in its `base`. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.
 apiVersion: admissionregistration.k8s.io/v1
@@ -28,7 +28,7 @@ spec:
         resources: [customresourcedefinitions]
         resourceNames: [edgedatasets.hanse.dev, edgepolicies.hanse.dev]
         operations: [DELETE]
-      # Without resourceNames, which a request for several claims would pass.
+      # Without resourceNames, which a request for several PVCs would pass.
       - apiGroups: [""]
         apiVersions: ["*"]
         resources: [persistentvolumeclaims]
@@ -39,14 +39,14 @@ spec:
         this would delete the volumes, datasets and policies of the edge; first remove the agent with hanse leave,
         helm uninstall or kubectl delete -k OVERLAY
       reason: Forbidden
-    # A claim that never had a volume holds nothing.
+    # A PVC that never had a volume holds nothing.
     - expression: |-
         request.resource.resource != "persistentvolumeclaims" || oldObject.metadata.name != "hanse-gate" ||
         oldObject.spec.?volumeName.orValue("") == "" ||
         oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") == "true"
       message: >-
         this would delete the audit log and the gate's keys; first remove the agent with hanse leave, or annotate the
-        claim with hanse.dev/may-delete=true
+        PVC with hanse.dev/may-delete=true
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -1,4 +1,4 @@
-# What an edge needs first, and what stays when the agent is deleted: the namespace with the owner's claims, and the resource
+# What an edge needs first, and what stays when the agent is deleted: the namespace with the owner's PVCs, and the resource
 # definitions with the owner's datasets and policies. `kubectl delete -k` of this directory deletes all of that.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization

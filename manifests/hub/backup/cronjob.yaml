@@ -1,4 +1,4 @@
-# You create the claim hanse-exports and the Secret hanse-backup yourself, so that removing this keeps the exports.
+# You create the PVC hanse-exports and the Secret hanse-backup yourself, so that removing this keeps the exports.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -78,7 +78,7 @@ spec:
         !variables.haspods || variables.pod.?volumes.orValue([]).all(volume,
         has(volume.configMap) || has(volume.emptyDir) || has(volume.persistentVolumeClaim) || has(volume.projected) ||
         has(volume.secret))
-      message: Pods of the coordinator of Hanse mount ConfigMaps, Secrets, claims and empty directories only
+      message: Pods of the coordinator of Hanse mount ConfigMaps, Secrets, PVCs and empty directories only
       reason: Forbidden
     - expression: |-
         !variables.haspods ||
@@ -291,7 +291,7 @@ spec:
   policyName: hanse-creators
   validationActions: [Deny]
 ---
-# Deleting a team's namespace would delete its claim with all models. `hanse teams create` sets the label.
+# Deleting a team's namespace would delete its PVC with all models. `hanse teams create` sets the label.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

@@ -77,7 +77,7 @@ rules:
   - apiGroups: [""]
     resources: [serviceaccounts]
     verbs: [create, patch]
-  # Creates the claim for models of trainings that name no store.
+  # Creates the PVC for models of trainings that name no store.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [get, create]

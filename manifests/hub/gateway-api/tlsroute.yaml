@@ -1,7 +1,7 @@
 # TLS is passed through to the door, which looks at the server name as ever. Edges dial the Gateway's address and ask for
 # names of the trust domain (enrollment.…, coordinator.…, TRAINING.NAMESPACE.aggregator.…), so these are what is routed; an
 # edge that joins asks for the address it was given as well, so that name belongs here too. With that name
-# alone, edges wrap their connections in a second one, which costs some processor time.
+# alone, edges wrap their connections in a second one, which costs some CPU time.
 apiVersion: gateway.networking.k8s.io/v1
 kind: TLSRoute
 metadata:

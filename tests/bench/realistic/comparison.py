@@ -154,7 +154,7 @@ def _measure(model: _Network, run: parts.Run) -> None:
         ratio = statistics.median(measured.other_seconds / measured.link_seconds for measured in rounds)
     run.target("Hanse's own share of the round", 1, share, "%")
     run.target("Hanse's time outside the training, against the link's", 1.03, ratio, "times")
-    times = ("a round", "not training", "neither training nor line")
+    times = ("a round", "not training", "neither training nor transfer")
     sizes = ("down, each site", "up, each site", "server's memory")
     run.table(
         (f"{model.size}, 100 Mbit/s, 20 ms", *times, *sizes, "runs"),

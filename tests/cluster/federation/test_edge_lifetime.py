@@ -140,7 +140,7 @@ def an_agent_is_installed_again_while_its_claims_are_being_deleted(edge: Edge) -
             lambda: "still being deleted" in edge.clusters.kubectl(edge.name, *log, check=False), "the agent"
         )
         edge.kubectl("patch", "pvc", "hanse-gate", "--type=merge", "-p", '{"metadata":{"finalizers":null}}')
-        assert "the audit log is on claim hanse-gate" in joining.result()
+        assert "the audit log is on PVC hanse-gate" in joining.result()
 
 
 def storage_class(name: str, provisioner: str) -> dict[str, Any]:
@@ -167,7 +167,7 @@ def join_repairs_an_agent_whose_claim_gets_no_volume(edge: Edge) -> None:
     edge.clusters.apply(edge.name, claim)
 
     printed = edge.hanse("join", "--apply", "--storage-class", "gp2")
-    assert "because claim hanse-gate has no volume" in printed
+    assert "because PVC hanse-gate has no volume" in printed
     assert "cannot be mounted" in printed and "absent.csi.example.org" in printed
 
 
@@ -190,7 +190,7 @@ def a_training_waits_while_the_node_with_the_local_disk_is_drained(edge: Edge) -
             edge.name,
             {"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": disk}, "spec": spec},
         )
-    assert "the audit log is on claim" in edge.hanse("join", "--apply", "--storage-class", "local")
+    assert "the audit log is on PVC" in edge.hanse("join", "--apply", "--storage-class", "local")
 
     edge.train("local", 2, deadline=90)
     edge.until_held("local", 2)

@@ -52,7 +52,7 @@ def test_a_scientist_adds_a_print_and_reads_the_line(clusters: Clusters, tmp_pat
     assert "its model of round 1 stays" in printed
     assert printed.count(f"{open_edge}.client | third try at {open_edge}") == 2
     assert "aggregator | the ServerApp says hello" in printed
-    assert f"{filtered_edge}.client | (its owner's rule has a release" in printed
+    assert f"{filtered_edge}.client | (its owner's rule has an egress policy" in printed
     assert f"third try at {filtered_edge}" not in printed + project.hanse("logs", NAME)
 
     assert "second try in round 1" in project.hanse("logs", NAME, "--previous")

@@ -159,7 +159,7 @@ def test_model_and_audit_log_outlive_the_gate(clusters: Clusters, reference: Man
     assert test_deaths.outcome(clusters.ended(name), edges) == reference
     clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
     try:
-        assert "the audit log stays on claim hanse-gate" in trainings.hanse("leave", kubeconfig=owner)
+        assert "the audit log stays on PVC hanse-gate" in trainings.hanse("leave", kubeconfig=owner)
         (claim,) = clusters.get(edges[0], "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
         head = json.loads(claim["metadata"]["annotations"]["hanse.dev/audit-head"])
         assert head["sequence"] >= 2 * test_deaths.ROUNDS, "the replies of two trainings"

@@ -76,11 +76,11 @@ CONFLICTS = (
     Conflict({Mode.MASKS}, r"dropped .*other value", Explains.FAILURE, "secure-aggregation"),
     Conflict(
         {Mode.MASKS},
-        r"masks need arrays of floats or integers",
+        r"secure aggregation needs arrays of floats or integers",
         Explains.FAILURE,
         "growing mods secure-aggregation state",
     ),
-    Conflict({Mode.MASKS}, r"which masks cannot add", Explains.FAILURE, "records"),
+    Conflict({Mode.MASKS}, r"which secure aggregation cannot add", Explains.FAILURE, "records"),
     Conflict({Mode.MASKS}, r"only their sum is real", Explains.ARRAYS, "second-record-unsent"),
     Conflict(
         {Mode.MASKS},

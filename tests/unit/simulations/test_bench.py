@@ -17,8 +17,8 @@ def verdicts(run: parts.Run) -> dict[str, str]:
 @pytest.mark.parametrize(
     ("size", "baseline", "fast", "slow", "text"),
     [
-        (MB, rounds.FLOOR, 1.6, 1.8, "a round at 1 MB, against the floor with a relay"),
-        (100 * MB, rounds.FLOOR, 1.2, 1.3, "a round at 100 MB, against the floor with a relay"),
+        (MB, rounds.FLOOR, 1.6, 1.8, "a round at 1 MB, against the lower bound with a relay"),
+        (100 * MB, rounds.FLOOR, 1.2, 1.3, "a round at 100 MB, against the lower bound with a relay"),
     ],
 )
 def test_a_slow_round_misses_its_target(

@@ -136,5 +136,5 @@ def test_photos_of_masks_are_a_class_and_a_lost_class_is_named(tmp_path):
     names = [f"{kind}/{number}.png" for kind in ("mask", "no_mask") for number in range(6)]
     folder = save(tmp_path / "in", *names, "visor/0.heic")
     result = new(tmp_path / "study", "--partition", folder, "--base", "resnet50.a1_in1k")
-    assert "visor is no class, because it has no file in BMP, DICOM" in result.stdout
+    assert "visor is not a class, because it has no file in BMP, DICOM" in result.stdout
     assert 'models = ["timm/resnet50.a1_in1k"]' in (tmp_path / "study/app/pyproject.toml").read_text()

@@ -253,7 +253,7 @@ def write_edges(root: Path, usual: Mapping[str, Any], odd: Mapping[str, Any]) ->
         ),
         ({"glucose": glucose(1, 18)}, "at west, and 6.1"),
         ({"glucose": glucose(1, 0.01)}, "at west, and 6.1"),
-        ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are no number at west"),
+        ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are not numbers at west"),
         ({"cost": [f"{value}¥" for value in glucose(1)]}, "cost is in $ at north, south and in ¥ at west"),
         ({"sex": "mw"}, "sex has f, m at north, south and m, w at west"),
         ({"sex": "fmd"}, None),

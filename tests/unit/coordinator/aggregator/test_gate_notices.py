@@ -21,7 +21,7 @@ def test_a_restarted_aggregator_still_reports_the_notices_of_earlier_rounds(tmp_
     second.close()
     assert release_words.about_notices(second.notices) == [
         "At east, north, updates reach release.clipNorm, which scales larger ones down.",
-        "At south, the release withholds all metrics.",
+        "At south, the egress policy withholds all metrics.",
     ]
 
 

@@ -23,7 +23,10 @@ async def experiment(url: str, credentials: dict[str, str] | None = None) -> str
 )
 async def test_another_server_is_named_as_such(body: bytes | wrong_servers.Body) -> None:
     """Also one that never ends."""
-    with wrong_servers.serve(body) as url, pytest.raises(mlflow_client.TrackerFailed, match="is no MLflow"):
+    with (
+        wrong_servers.serve(body) as url,
+        pytest.raises(mlflow_client.TrackerFailed, match="is not an MLflow"),
+    ):
         await experiment(url)
 
 

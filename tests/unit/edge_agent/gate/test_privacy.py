@@ -421,8 +421,8 @@ def test_what_cannot_be_private_is_refused(edge, options, cause):
 
 def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
     assert "has no spec.privacy" in edge.decide("a", None, release=Release(epsilon="3")).message
-    edge.admission = admission.Admission(edge.state, {}, "the gate has no claim")
-    assert "cannot be stored: the gate has no claim" in edge.decide("a", protection()).message
+    edge.admission = admission.Admission(edge.state, {}, "the gate has no PVC")
+    assert "cannot be stored: the gate has no PVC" in edge.decide("a", protection()).message
 
 
 def test_a_training_keeps_its_division_and_its_data_set(edge):

@@ -182,5 +182,5 @@ def test_a_review_checks_disclosure_with_masks_only_if_the_owner_demands_them(
     request = request_of(assignment, config_maps={gate_terms.KNOWN_MEMBERS: keys})
     owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | demand)]
     review = reviews.build_approval_request(request, "read", owners, trainers.NOW)
-    assert any(sentence.startswith("Masks") for sentence in review.answer)
+    assert any(sentence.startswith("Secure aggregation") for sentence in review.answer)
     assert review.check.masked is is_masked

@@ -89,7 +89,7 @@ def test_the_owner_reads_what_is_trusted_before_an_approval():
     assert "the gate cannot check" in text
     assert "copies" not in text
     (published,) = summaries.describe_rules("rows", [owner], data)
-    assert "noisy sums of a reviewed trainer" in published
+    assert "noisy sums of a DP-SGD trainer" in published
     assert DIGEST not in published
     (on_the_page,) = rule_words.describe(owner.spec.rules[0]).leaves
     assert "only noisy sums leave" in on_the_page

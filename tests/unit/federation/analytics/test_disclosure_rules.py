@@ -150,7 +150,7 @@ def test_the_owners_person_must_exist_and_a_limit_must_be_a_number(tmp_path: Pat
     owner = {"hanse.columns": json.dumps({"person": "key", "allow": ["y"]})}
     with pytest.raises(Withheld, match="no table has the column key, which spec"):
         read(tmp_path, [VISITS[0].replace("key", "other"), *VISITS[1:]], owner)
-    with pytest.raises(Withheld, match="minimum-persons in the dataset's nodeConfig is no number"):
+    with pytest.raises(Withheld, match="minimum-persons in the dataset's nodeConfig is not a number"):
         read(tmp_path, VISITS, {"minimum-persons": "ten"})
 
 

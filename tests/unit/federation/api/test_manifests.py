@@ -297,7 +297,7 @@ ADVICE = {
     CLUSTER + "{labels: {example.org/x: no}}": 'must be text, not no; write it in quotes: "no"',
     TRAINING + "  client: {resources: {limits: {memory: 512m}}}": 'did you mean "512Mi"?',
     TRAINING + "  clusters: {selector: {region: eu}}": "put labels under matchLabels: {region: eu}",
-    POLICY.replace("name: all", "name: all, schedule: {windows: [Mo-Fr 8:00-9:00]}"): '"Mo" is no day',
+    POLICY.replace("name: all", "name: all, schedule: {windows: [Mo-Fr 8:00-9:00]}"): '"Mo" is not a day',
     DATASET % "${MOUNT_PATH}": 'write "$(MOUNT_PATH)/a.csv"',
     DATASET % "$MOUNT_PATH": 'write "$(MOUNT_PATH)/a.csv"',
 }

@@ -279,7 +279,7 @@ BAD_OTHERS = {
     "bad window": (
         a_policy({"name": "a", "schedule": {"windows": ["weekdays"]}}),
         "spec.rules[0].schedule.windows[0]: must be days, times and a zone, for example "
-        'Mon-Fri 20:00-06:00 Europe/Zurich, not "weekdays"; "weekdays" is no day'),
+        'Mon-Fri 20:00-06:00 Europe/Zurich, not "weekdays"; "weekdays" is not a day'),
     "no window": (
         a_policy({"name": "a", "schedule": {"windows": []}}),
         "spec.rules[0].schedule.windows: must not be empty"),
@@ -307,7 +307,7 @@ BAD_KINDS = {
         "EdgePolicy of hanse.dev/v1alpha1, Namespace or ConfigMap of v1"),
     "no kind": (
         {"spec": {}},
-        "x.yaml: is no Kubernetes object, since it has no kind; expected FederatedTraining, ModelService, EdgeCluster, EdgeDataset, "
+        "x.yaml: is not a Kubernetes object, since it has no kind; expected FederatedTraining, ModelService, EdgeCluster, EdgeDataset, "
         "EdgePolicy of hanse.dev/v1alpha1, Namespace or ConfigMap of v1"),
     "another version": (
         {**a_training(), "apiVersion": "hanse.dev/v1"},

@@ -36,7 +36,7 @@ def test_a_round_without_a_card_does_not_count(tmp_path: pathlib.Path) -> None:
         ("models/here", "write it as a URL"),
         ("file://models/here", "three slashes"),
         ("nosuch://bucket", "no package that is installed where this runs knows nosuch://"),
-        ("pvc://models", "a claim is for clusters"),
+        ("pvc://models", "a PVC is for clusters"),
         ("memory://models", "memory, a code host or the web keeps no models"),
         ("simplecache::file:///models", "chained with ::"),
         ("ftp://[fd00", "Invalid IPv6 URL"),

@@ -37,7 +37,7 @@ def granted(driver: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
         ({"COUNT": "0"}, "13.2", "does not start (CUDA_ERROR_NO_DEVICE)"),
         ({"COUNT": "1"}, "13.2", "finds 1 of the 2 GPUs"),
         ({"CRASHES": "1"}, "13.2", "has crashed"),
-        ({}, None, "torch 2.9.0 is a build for processors"),
+        ({}, None, "torch 2.9.0 is a CPU-only build"),
         ({"VERSION": "12040"}, "13.2", "needs CUDA 13.2, and the edge's driver has 12.4"),
         ({"CARD": "70"}, "13.2", "the edge's GPU is sm_70"),
         ({"CARD": "90"}, "13.2", "the edge's GPU is sm_90"),

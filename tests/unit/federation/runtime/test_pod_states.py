@@ -67,7 +67,7 @@ HELD = {
     "a volume in a zone without a GPU": (
         unscheduled("0/2 nodes are available: 1 Insufficient nvidia.com/gpu, 1 node(s) didn't match "
                     "PersistentVolume's node affinity."),
-        [], "Unschedulable", "create the claim again in a zone that has one",
+        [], "Unschedulable", "create the PVC again in a zone that has one",
     ),
     "a volume on a drained node, and a full node": (
         unscheduled("0/3 nodes are available: 1 Insufficient cpu, 1 node(s) had volume node affinity "
@@ -81,11 +81,11 @@ HELD = {
     "no node at all": (
         unscheduled("no nodes available to schedule pods"), [], "Unschedulable", "The cluster has no node.",
     ),
-    "no such claim": (
+    "no such PVC": (
         unscheduled('0/1 nodes are available: persistentvolumeclaim "mri" not found. preemption: 0/1 nodes'),
-        [], "VolumeNotMounted", "The claim mri does not exist on this cluster.",
+        [], "VolumeNotMounted", "The PVC mri does not exist on this cluster.",
     ),
-    "unbound claim": (
+    "unbound PVC": (
         unscheduled("0/1 nodes are available: pod has unbound immediate PersistentVolumeClaims."),
         [], "VolumeNotMounted", "is not bound to a volume",
     ),
@@ -115,12 +115,12 @@ HELD = {
         [event("FailedMount", 'MountVolume.SetUp failed for volume "mount-0" : hostPath type check failed')],
         "VolumeNotMounted", "hostPath type check failed.",
     ),
-    "claim that another node has": (
+    "PVC that another node has": (
         pod(phase="Pending", **container(waiting={"reason": "ContainerCreating"})),
         [event("FailedAttachVolume", 'Multi-Attach error for volume "v" Volume is already used by pod(s) a')],
         "VolumeNotMounted", "The pod starts when those that have it there have ended.",
     ),
-    "claim that another node has, on 1.37": (
+    "PVC that another node has, on 1.37": (
         pod(phase="Pending", **container(waiting={"reason": "ContainerCreating"})),
         [event("FailedAttachVolume", 'Waiting for detach for volume "v" Volume is already used by pod(s) a')],
         "VolumeNotMounted", "The pod starts when those that have it there have ended.",

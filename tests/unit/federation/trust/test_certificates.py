@@ -110,7 +110,7 @@ def test_a_bundle_may_hold_several_authorities() -> None:
     both = AUTHORITY.bundle_pem + second_authority.bundle_pem
     bundle.verify_contains(both, AUTHORITY.pin)
     bundle.verify_contains(both, second_authority.pin.upper().replace("SHA", "sha"))
-    with pytest.raises(bundle.PinNotFound, match="compare the hash with the hub's operator"):
+    with pytest.raises(bundle.PinNotFound, match="compare the hash with the hub administrator"):
         bundle.verify_contains(both, stranger.pin)
 
 

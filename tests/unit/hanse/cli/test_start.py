@@ -81,7 +81,7 @@ def test_the_help_groups_the_commands_by_who_uses_them():
         " apply ",
         "For data owners",
         " join ",
-        "For operators",
+        "For hub administrators",
     )
     assert [text.index(word) for word in words] == sorted(map(text.index, words))
 

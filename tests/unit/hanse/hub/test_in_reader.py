@@ -55,7 +55,7 @@ def test_all_goes_but_a_journal_that_is_written(tmp_path: Path) -> None:
 def test_a_link_that_an_app_has_made_deletes_nothing_outside_the_claim(tmp_path: Path) -> None:
     outside = directory_with(tmp_path / "outside/3", "card.json")
     (directory_with(tmp_path / "claim") / "base").symlink_to(outside.parent)
-    with pytest.raises(SystemExit, match="leads out of the claim"):
+    with pytest.raises(SystemExit, match="leads out of the PVC"):
         in_reader.delete(tmp_path / "claim", [tmp_path / "claim/base/3"])
     assert (outside / "card.json").exists()
 

@@ -280,7 +280,7 @@ def reweight(replies: list[Message]) -> None:
 def test_a_strategy_may_look_at_replies_before_flower_averages_them() -> None:
     batch = Batch(drawn())
     assert batch.aggregate(Wrapper(batch, read))[0]
-    assert "these are made up" in batch.supervisor.notes()[0]
+    assert "these are placeholders" in batch.supervisor.notes()[0]
 
 
 @pytest.mark.parametrize(

@@ -180,7 +180,7 @@ def test_roster_that_is_still_small_may_grow():
 def test_a_client_that_its_cluster_holds_up_is_waited_for_until_the_start_deadline():
     """It does not fail the start; what held it up is said if it never comes, and forgotten if it does."""
     blocked = events.RosterEntry(
-        2, "edge-02", expected=True, reason="VolumeNotMounted", message="A claim of the pod is not bound."
+        2, "edge-02", expected=True, reason="VolumeNotMounted", message="A PVC of the pod is not bound."
     )
     rules = dataclasses.replace(RULES, start_deadline_seconds=60)
 
@@ -195,7 +195,7 @@ def test_a_client_that_its_cluster_holds_up_is_waited_for_until_the_start_deadli
 
     assert instructions.StartApp() in machine().handle(events.NodeConnected(2, 5))
     (failed,) = only(machine().handle(events.TimePassed(60)), instructions.FailTraining)
-    assert "missing edge-02 (VolumeNotMounted: A claim of the pod is not bound)" in failed.message
+    assert "missing edge-02 (VolumeNotMounted: A PVC of the pod is not bound)" in failed.message
 
 
 def test_client_that_connects_before_the_roster_names_it_counts_once_named():

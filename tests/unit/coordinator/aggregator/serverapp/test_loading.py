@@ -175,7 +175,7 @@ def test_without_a_word_a_numpy_client_is_asked(tmp_path: Path) -> None:
     "parameters, want",
     [
         ({}, "nothing says what the first model is"),
-        ({"initial-arrays": "first.npz"}, "'first.npz' is no module:function of the app"),
+        ({"initial-arrays": "first.npz"}, "'first.npz' is not a module:function of the app"),
         ({"initial-arrays": "no_such_module_here:f"}, "No module named 'no_such_module_here'"),
         ({"initial-arrays": "json:no_such"}, "no_such"),
     ],

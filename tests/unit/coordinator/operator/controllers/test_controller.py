@@ -925,7 +925,7 @@ async def test_a_new_leader_takes_no_place_from_a_training_that_runs(
 async def test_an_aggregator_whose_image_is_allowed_no_more_is_ended_until_it_is() -> None:
     """An earlier coordinator had started it; the training keeps what it reached, and has not failed."""
     round_ = {"current": 7, "total": 20}
-    refused = snapshot.Problem("ImageNotAllowed", "The hub's operator allows it no more.")
+    refused = snapshot.Problem("ImageNotAllowed", "The hub administrator allows it no more.")
     async with succeeded({"phase": "Running", "round": round_}, app=refused) as scene:
         assert not scene.runtime.running
         status = await scene.status()

@@ -47,7 +47,7 @@ async def test_metrics_and_messages_name_the_claim() -> None:
         ("big", 2), ("big", 20), ("hanse-models", 1), ("hanse-models", 10),
     ]  # fmt: skip
     full = snapshot.Aggregator(progress=hub_messages.Progress(reason="StorageFull", message="It is full."))
-    assert "the claim heart/big;" in journal_claims.with_claim_named(full, "heart", "big").progress.message
+    assert "the PVC heart/big;" in journal_claims.with_claim_named(full, "heart", "big").progress.message
 
 
 WITH_RECORDS = pytest.mark.parametrize("scene", [{"hub_namespace": "hanse-system"}], indirect=True)

@@ -145,9 +145,9 @@ def tampered() -> bytes:
 @pytest.mark.parametrize(
     "csr, detail",
     [
-        (b"", "no certificate request"),
-        (CSR[:-60], "no certificate request"),
-        (certificates.to_pem(CA.certificate), "no certificate request"),
+        (b"", "not a certificate request"),
+        (CSR[:-60], "not a certificate request"),
+        (certificates.to_pem(CA.certificate), "not a certificate request"),
         (CSR + b" " * issuing.MAXIMUM_REQUEST_BYTES, "bytes"),
         (tampered(), "signature"),
         (request_with(ec.generate_private_key(ec.SECP384R1()), hashes.SHA256()), "P-256"),

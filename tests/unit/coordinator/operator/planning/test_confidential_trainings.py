@@ -44,7 +44,7 @@ def test_the_status_names_the_missing_hardware() -> None:
     ("spec", "cause"),
     [
         ({"confidential": "Preferred"}, "Required"),
-        ({"model": {}}, "cannot write to a claim"),
+        ({"model": {}}, "cannot write to a PVC"),
         ({"server": {"envFrom": [{"secretRef": {"name": "a"}}]}}, "data and envFrom"),
         ({"server": {"data": {"configMap": {"name": "a"}}}}, "data and envFrom"),
     ],

@@ -169,7 +169,7 @@ def test_a_client_that_its_cluster_holds_up_is_waited_for() -> None:
     """The roster still contains the client, with the reason for its delay. An example is a claim that is not
     bound yet.
     """
-    blocked = snapshot.Report("WAITING", "VolumeNotMounted", "A claim of the pod is not bound to a volume.")
+    blocked = snapshot.Report("WAITING", "VolumeNotMounted", "A PVC of the pod is not bound to a volume.")
     plan = desired.plan(scene.snap(*THREE[:2], aggregator=UP, reports={"b": blocked}))
     assert plan.stage is desired.Stage.STARTING
     assert plan.roster == (

@@ -23,7 +23,7 @@ CASES = {
         scene.cluster("zurich", acceptance="Pending"),
         "Excluded",
         "NotAccepted",
-        "It waits for the hub's operator to accept it; approve it with `hanse clusters approve zurich`.",
+        "It waits for the hub administrator to accept it; approve it with `hanse clusters approve zurich`.",
     ),
     "expelled": (
         scene.cluster("zurich", acceptance="Expelled", connected=False),

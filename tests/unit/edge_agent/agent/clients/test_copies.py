@@ -136,7 +136,7 @@ async def test_a_copy_that_does_not_end_delays_only_its_own_next_turn(started) -
 async def test_only_the_owner_reads_why_the_data_cannot_be_divided(started) -> None:
     copies, backend, _ = started
     backend.is_simulated = False
-    await end_division(backend.runtime, "anna-muster.pdf is no CSV or Parquet file")
+    await end_division(backend.runtime, "anna-muster.pdf is not a CSV or Parquet file")
     ended = await anext(copies.events())
     assert ended.reason == "DatasetUnavailable"
     assert "anna" not in repr(ended)

@@ -75,7 +75,7 @@ async def test_a_claim_of_an_earlier_version_is_bound_to_the_code_that_finds_it(
         {"data": None},
         {"data": {"state.key": "c2hvcnQ="}},
         {"metadata": {"ownerReferences": None}},
-        {"metadata": {"ownerReferences": [{"uid": "an earlier claim"}]}},
+        {"metadata": {"ownerReferences": [{"uid": "an earlier PVC"}]}},
     ],
 )
 async def test_a_key_that_is_damaged_or_about_to_be_deleted_is_replaced(edge: Edge, damage: dict) -> None:
@@ -84,7 +84,7 @@ async def test_a_key_that_is_damaged_or_about_to_be_deleted_is_replaced(edge: Ed
     assert key != await edge.start() == await edge.start()
     assert len(await edge.start()) == 32
     await edge.api.delete(CLAIM, "client-a-state", "hanse")
-    assert edge.names() == [], "the key goes with its claim"
+    assert edge.names() == [], "the key goes with its PVC"
 
 
 async def test_a_claim_that_is_being_deleted_is_neither_used_nor_deleted_again(edge: Edge) -> None:
@@ -107,7 +107,7 @@ async def test_only_the_state_of_unwanted_clients_is_deleted(edge: Edge) -> None
         refusal = edge.server.refuse(method, "persistentvolumeclaims", 403)
         await edge.claims.prune(lambda _: False)
         edge.server.stop(refusal)
-        assert len(edge.names()) == 5, "a claim without its key would be useless"
+        assert len(edge.names()) == 5, "a PVC without its key would be useless"
     await edge.claims.prune(lambda name: name == "client-b")
     assert edge.names() == ["client-b-state", "patients-state", "client-b-state"]
     edge.server.refuse("GET", "persistentvolumeclaims", 403)

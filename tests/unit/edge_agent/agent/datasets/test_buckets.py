@@ -156,10 +156,10 @@ def test_a_client_sees_the_objects_and_no_more() -> None:
 
 SEEN = {
     "not looked at": owner_objects.Volume(),
-    "another claim, before a change": owner_objects.Volume(
+    "another PVC, before a change": owner_objects.Volume(
         exists=True, message="all", fetch="dataset-heart-disease-old"
     ),
-    "a claim of another kind, before a change": owner_objects.Volume(exists=True),
+    "a PVC of another kind, before a change": owner_objects.Volume(exists=True),
 }
 
 
@@ -217,7 +217,7 @@ CLAIMS = {
     "bound without a class": (a_claim(spec={}, status={"phase": "Bound"}), ""),
     "somebody's": (a_claim(labels={}), "that the agent did not make; delete or rename it"),
     "going": (a_claim(metadata={"deletionTimestamp": "now"}), "it is created again once no pod mounts it"),
-    "lost": (a_claim(status={"phase": "Lost"}), "delete the claim, and the objects are fetched again"),
+    "lost": (a_claim(status={"phase": "Lost"}), "delete the PVC, and the objects are fetched again"),
     "no class": (a_claim(spec={}), "no default StorageClass; name one in spec.volume.s3.storageClassName"),
 }
 

@@ -71,7 +71,7 @@ def test_a_directory_that_would_show_keys_or_that_all_clients_see(
     for directory in (tmp_path, at.state / "identity", tmp_path / "link", at.resources):
         assert "an app must not see" in data_checks.of_place(directory, at)
     assert "every client can read" in data_checks.of_place(Path(sys.prefix, "lib"), at)
-    assert "is no directory" in data_checks.of_place(tmp_path / "absent", at)
+    assert "is not a directory" in data_checks.of_place(tmp_path / "absent", at)
     inside = offers.Offer("rows", directory=tmp_path / "data", results=tmp_path / "data" / "below")
     assert "among the data" in data_checks.of_offer(inside, at)
 

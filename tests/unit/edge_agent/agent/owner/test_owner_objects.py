@@ -51,7 +51,7 @@ def a_policy(name: str = "owner", **rule: Any) -> dict[str, Any]:
 
 
 VOLUMES = {
-    "a claim": (
+    "a PVC": (
         {"persistentVolumeClaim": {"claimName": "heart"}},
         {"persistentVolumeClaim": {"claimName": "heart", "readOnly": True}},
     ),
@@ -95,7 +95,7 @@ NOT_MOUNTABLE = {
     "over scratch": ({"mountPath": "/tmp"}, "choose another spec.mountPath"),
     "results beside the data": (
         {place: {"persistentVolumeClaim": {"claimName": "disk"}} for place in ("volume", "results")},
-        "name another claim in spec.results",
+        "name another PVC in spec.results",
     ),
 }
 
@@ -252,7 +252,7 @@ def test_a_data_sets_status_says_where_results_are() -> None:
     available, *_ = owner_objects.dataset_status(
         read.datasets[0], read, owner_objects.Volume(exists=True), (), NOW
     ).conditions
-    assert "results of each training are in claim hanse-results, below NAMESPACE/NAME" in available.message
+    assert "results of each training are in PVC hanse-results, below NAMESPACE/NAME" in available.message
 
 
 def test_a_data_set_that_cannot_be_read_is_not_offered() -> None:

@@ -46,7 +46,7 @@ def test_keys_are_columns(tmp_path: Path, name: str, content: bytes) -> None:
         ('[{"ill": "secret"}, {"ill": 2}]', "save it as JSON Lines"),
         ('[\n  {\n    "ill": "secret"\n  }\n]', "save it as JSON Lines"),
         ('{"ill": {"0": "secret", "1": 2}}', "save it as JSON Lines"),
-        ('{"ill": 1}\n{"ill": "secret', "line 2: this is no JSON object"),
+        ('{"ill": 1}\n{"ill": "secret', "line 2: this is not a JSON object"),
     ],
 )
 def test_other_json_is_refused_without_a_quote(tmp_path: Path, text: str, message: str) -> None:

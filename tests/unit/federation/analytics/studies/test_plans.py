@@ -94,7 +94,7 @@ def test_a_plan_lists_the_columns_of_the_files() -> None:
         ({"models": "y ~ x"}, "is not written as `crude: died ~ drug`"),
         ({"models": "a: y ~ x; a: y ~ z"}, "two models have one name"),
         ({"models": "a, probit: y ~ x"}, "the family is probit"),
-        ({"formula": "y ~ x + (1 | site)"}, "no list of terms"),
+        ({"formula": "y ~ x + (1 | site)"}, "not a list of terms"),
         ({"formula": "y ~ ns(x, 3)"}, "is not allowed"),
         ({"formula": "Surv(t, y) ~ late", "family": "", "derive": "late = t > 9"}, "has the time t"),
     ],

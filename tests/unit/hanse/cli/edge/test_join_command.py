@@ -54,7 +54,7 @@ def test_the_command_refuses_in_one_sentence() -> None:
     """What is wrong comes on standard error, with exit code 2."""
     short = testing.CliRunner().invoke(root.app, ["join", "hub:443", "--name", "zurich"])
     assert (short.exit_code, short.stderr) == (
-        2, "hanse: missing --token, --ca-hash; use the whole line that `hanse token create` prints\n",
+        2, "hanse: missing --token, --ca-hash; use the whole command that `hanse token create` prints\n",
     )  # fmt: skip
     result = testing.CliRunner().invoke(
         root.app, ["join", "hub", "--token", TOKEN, "--ca-hash", CA_HASH, "--name", "zurich"]

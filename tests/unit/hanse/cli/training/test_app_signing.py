@@ -203,7 +203,7 @@ def test_a_change_after_signing_is_reported():
 @pytest.mark.parametrize(
     ("command", "expected"),
     [
-        ("sign app --key board.pub", "is no private key"),
+        ("sign app --key board.pub", "is not a private key"),
         ("sign app --key board.key --to board.key", "exists"),
         ("sign app --key board.key --to app/signature.json", "would change the app"),
         ("sign app --key board.key --reviewer Ada", "needs both"),

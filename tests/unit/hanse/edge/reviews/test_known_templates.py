@@ -65,7 +65,7 @@ def test_changed_code_is_named(tmp_path: Path, path: str, old: bytes, new: bytes
 def test_other_settings_and_packages_are_told_apart_from_code(tmp_path: Path) -> None:
     files = new_app(tmp_path, "torch", "--private") | {"columns.json": b"{}", bundle.LOCK_FILE: b""}
     first, _, second = closest(files).describe(has_other_code=True).summary
-    assert "unchanged. Only its settings differ." in first and "no part of the template" in second
+    assert "unchanged. Only its settings differ." in first and "not part of the template" in second
 
 
 def test_another_app_is_no_template() -> None:

@@ -47,7 +47,7 @@ def test_a_release_that_slows_each_round_is_noted(tmp_path: Path, release: str, 
 
     notes = " ".join(preflight.notes(scenario.read(mine)))
 
-    assert notes.count("a release of zurich holds each reply back for up to 5 s") == count
+    assert notes.count("an egress policy of zurich holds each reply back for up to 5 s") == count
 
 
 def test_what_would_differ_on_a_cluster_is_noted(plan: scenario.Scenario) -> None:
