@@ -28,13 +28,14 @@ from coordinator.operator import config as coordinator_config
 from edge_agent.agent import config as agent_config
 from edge_agent.agent import lifecycle
 from edge_agent.agent.owner import owner_metrics
-from federation.api import meta, reasons, resources, schema
+from federation.api import meta, reasons, release_words, resources, schema
 from federation.serving import request_metrics
 from federation.telemetry import metrics
 from federation.trust import authorisation
 from hanse.cli import root
 from hanse.cli.common import output
 from hanse.cli.training import watch
+from hanse.edge.audit import stop_causes
 
 ROOT = Path.cwd()
 COMMON = 10
@@ -171,7 +172,20 @@ def words_of_status() -> str:
         rows = ((f"`{member.value}`", member.doc) for member in vocabulary)
         title = re.sub(r"(?<=[a-z])(?=[A-Z])", " ", vocabulary.__name__).capitalize()
         parts += [f"## {title}", inspect.cleandoc(vocabulary.__doc__ or ""), table("value | meaning", rows)]
-    return "\n\n".join(parts)
+    return "\n\n".join([*parts, *_describe_gate_words()])
+
+
+def _describe_gate_words() -> list[str]:
+    notices = ((f"`{word}`", text) for word, text in release_words.NOTICES.items())
+    causes = ((f"`{word}`", text) for word, text in stop_causes.EXPLANATIONS.items())
+    return [
+        "## Gate notice",
+        "What a gate tells the data scientist about a reply that it has filtered.",
+        table("value | meaning", notices),
+        "## Stopped reply",
+        "Why a gate has stopped a reply: `status_code` of a line `Stopped` in the owner's audit log.",
+        table("value | meaning", causes),
+    ]
 
 
 # ---- permissions -----------------------------------------------------------------------------------------
