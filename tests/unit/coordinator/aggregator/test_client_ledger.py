@@ -339,3 +339,19 @@ def test_a_retried_message_has_the_number_of_the_failed_one_and_its_state_counts
     assert retried != failed
     hub.reply(retried, failed, retried)
     assert hub.reply(hub.send(), retried, retried) == []
+
+
+def test_only_messages_that_a_retry_has_discarded_are_no_sign_of_lost_work(hub: Aggregators) -> None:
+    hub.send()
+    hub.restart()
+    _, (discarded, lost) = hub.ids.of_batch([NODE, NODE + 1])
+    hub.journal.replace_fact(schema.DISCARDED_IDS, discarded)
+    hub.restart()
+    assert list(map(hub.ledger.is_ahead, (discarded, f"{discarded}.0a1b", lost))) == [False, False, True]
+
+
+def test_the_state_after_the_last_attempt_at_a_message_counts(hub: Aggregators) -> None:
+    first = hub.train("")
+    second = hub.train(first)
+    assert hub.reply(f"{second}.0a1b", first, first) == []
+    assert hub.reply(hub.send(), first, first) == []

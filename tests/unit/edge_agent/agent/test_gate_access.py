@@ -73,7 +73,8 @@ def published(gate: gate_access.GateAccess) -> dict[str, routes.Route]:
 @pytest.mark.promise("Each protection of an owner's rule reaches the gate")
 def test_each_protection_reaches_the_gate(gate: gate_access.GateAccess) -> None:
     fields = {field.name for field in dataclasses.fields(decision.Allowed)}
-    fields.remove("allows_output")  # it arrives as `sends_output`; see tests/loopback/test_agent_link.py
+    fields.remove("allows_output")
+    assert route(gate, dataclasses.replace(PLAIN, allows_output=True)).sends_output
     assert fields == {"rule", "policy", *PROTECTIONS, *NOT_FOR_THE_GATE}, "does the gate need the new field?"
     strict = route(gate, dataclasses.replace(PLAIN, **PROTECTIONS))
     assert {name: getattr(strict, name) for name in PROTECTIONS} == PROTECTIONS

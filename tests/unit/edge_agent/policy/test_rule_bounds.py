@@ -65,6 +65,7 @@ def test_the_policy_sees_all_that_the_hub_asks_for() -> None:
     fields = {
         **{"requests": {"cpu": "1"}, "limits": {"cpu": "2"}, "confidential": True, "client_app": "study:app"},
         "packages": app_packages.Summary(("numpy",), 1),
+        "processes": 2,
     }
     assignment = assignments.Assignment("u", "lab", "study", "rows", "", run_config="", **fields)
     request = decision.read_request(
@@ -325,3 +326,8 @@ def test_no_output_leaves_beside_another_protection() -> None:
     masks = {"secureAggregation": "Required"}
     assert not decide({"appOutput": "Allow"} | SERVE, privacy=masks, **EVALUATION).sends_output
     assert not decide({"appOutput": "Allow"}, privacy={"differentialPrivacy": {}}).sends_output
+
+
+def test_the_order_of_two_policies_with_one_name_decides_nothing() -> None:
+    policies = [policy({"limits": {"rounds": rounds}}) for rounds in (1, 2)]
+    assert combining.decide(REQUEST, policies, NOW) == combining.decide(REQUEST, policies[::-1], NOW)

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.aggregator.journal import database, entries, masked_attempts, schema
+from coordinator.aggregator.journal import database, entries, masked_attempts, reader, schema
 from coordinator.aggregator.rounds import events
 from federation.api import release
 
@@ -175,6 +175,8 @@ def test_a_masked_round_begins_again_if_a_gate_cannot_continue_it(
     recorded, attempt = masked_until(count)
     earlier = [pushed(0, BASEL), failed(0, BASEL), closed(pushed(0, BASEL))]
     assert retried(tmp_path, [*earlier, *recorded, end], attempt=attempt) == earlier
+    discarded = [message.message_id for batch in STEPS[:count] for message in batch.messages]
+    assert reader.read(tmp_path).facts[schema.DISCARDED_IDS].split() == discarded
 
 
 def test_a_masked_round_without_enough_clusters_invites_again(tmp_path: Path) -> None:
@@ -206,3 +208,15 @@ def test_a_round_keeps_its_secrets_once_shares_were_asked_for(tmp_path: Path) ->
         *earlier, shares, kept = retried(tmp_path, added, retry=retry, attempt=fact)
         assert (earlier, kept) == (recorded[:-2], accepted(4, ZURICH))
         assert shares.messages[1] != STEPS[3].messages[1], "the gate ignores a withdrawn id"
+
+
+def test_a_request_for_shares_that_is_marked_as_unsent_keeps_its_secrets(tmp_path: Path) -> None:
+    """An earlier process may have sent it."""
+    recorded, attempt = masked_until(4)
+    assert retried(tmp_path, recorded[:-1], attempt=attempt, unsent=STEPS[3].batch_id)[:-1] == recorded[:-2]
+
+
+def test_an_error_of_an_earlier_round_costs_no_new_secrets(tmp_path: Path) -> None:
+    recorded, attempt = masked_until(2)
+    recorded[:0] = [pushed(0, BASEL), failed(0, BASEL), closed(pushed(0, BASEL))]
+    assert retried(tmp_path, recorded, attempt=attempt) == recorded

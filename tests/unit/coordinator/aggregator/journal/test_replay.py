@@ -354,3 +354,12 @@ def test_the_older_api_is_live_when_its_journal_ends() -> None:
     past = replay.Replay(phase(1, ZURICH))
     send(past, 1, ZURICH)
     assert past.nodes(main=True, in_phases=True) is None
+
+
+def test_an_error_that_was_taken_back_is_not_replayed() -> None:
+    error = entries.Received(
+        message_id="b1-9", node=BASEL.node, verdict=entries.FailedReply(code=2, reason="")
+    )
+    dropped = [entries.Dropped(message_id=message_id) for message_id in ("b1-7", "b1-9", "compacted")]
+    answers = replay.Replay([pushed("b1", "model"), received("b1-7"), error, *dropped])
+    assert (answers.received("b1-7"), answers.received("b1-9")) == (received("b1-7"), None)

@@ -15,13 +15,19 @@ from tests.fakes.round_machines import RULES, machine_of, only, push, reply
 RETRYING = dataclasses.replace(RULES, maximum_retries=3)
 NEXT_ROUND = dataclasses.replace(RULES, late_replies=training.LateReplies.NEXT_ROUND)
 RAISED = events.Errored(2, "OSError")
+OLDER_API = {"checked": False, "sender": events.Sender.OLDER_API, "round": 2}
+
+
+def after_round_1(count: int, rules: events.RoundRules = RETRYING) -> rounds.RoundMachine:
+    machine, nodes = machine_of(count, rules), range(1, count + 1)
+    machine.handle(push("b1", *((f"first{node}", node) for node in nodes)))
+    machine.handle(*(reply(f"first{node}", node) for node in nodes))
+    return machine
 
 
 def in_round_2(count: int, rules: events.RoundRules = RETRYING, **fields: object) -> rounds.RoundMachine:
     """Return a machine whose nodes have trained once, and have got the messages `m1`, `m2` and so on."""
-    machine, nodes = machine_of(count, rules), range(1, count + 1)
-    machine.handle(push("b1", *((f"first{node}", node) for node in nodes)))
-    machine.handle(*(reply(f"first{node}", node) for node in nodes))
+    machine, nodes = after_round_1(count, rules), range(1, count + 1)
     machine.handle(push("b2", *((f"m{node}", node) for node in nodes), now=2, **fields))
     return machine
 
@@ -92,13 +98,12 @@ def test_the_order_of_errors_decides_nothing(
 ) -> None:
     """errors: how often each node fails. The quorum is 2."""
     nodes = range(1, 5)
-    older = {"checked": False, "sender": events.Sender.OLDER_API, "round": 2}
     for seed in range(30):
         machine, order, left = machine_of(4, RETRYING), random.Random(seed), dict(enumerate(errors, 1))
         machine.handle(push("b1", *((f"first{node}", node) for node in nodes)))
         machine.handle(*(reply(f"first{node}", node) for node in nodes))
         if is_older_api:
-            output = machine.handle(*(push(f"of{node}", (f"m{node}", node), **older) for node in nodes))
+            output = machine.handle(*(push(f"of{node}", (f"m{node}", node), **OLDER_API) for node in nodes))
         else:
             output = machine.handle(push("b2", *((f"m{node}", node) for node in nodes)))
         asked, now = list(nodes), 2
@@ -222,11 +227,57 @@ def test_a_late_reply_counts_only_for_its_action_and_start(
 
 
 def test_the_only_cluster_of_the_older_api_is_asked_again() -> None:
-    older = {"checked": False, "sender": events.Sender.OLDER_API, "round": 2}
-    machine = in_round_2(1, dataclasses.replace(RETRYING, quorum=1), **older)
+    machine = in_round_2(1, dataclasses.replace(RETRYING, quorum=1), **OLDER_API)
     assert instructions.RenewMessage("m1", 1) in machine.handle(reply("m1", 1, RAISED))
 
 
 def test_the_only_cluster_of_a_strategy_is_asked_again() -> None:
     machine = in_round_2(1, dataclasses.replace(RETRYING, quorum=1))
     assert instructions.RenewMessage("m1", 1) in machine.handle(reply("m1", 1, RAISED))
+
+
+def push_from_threads(*nodes: int) -> list[events.BatchPushed]:
+    return [push(f"of{node}", (f"m{node}", node), **OLDER_API) for node in nodes]
+
+
+def test_a_round_that_samples_fewer_clusters_counts_only_those() -> None:
+    machine = after_round_1(4)
+    machine.handle(push("b2", ("m1", 1), ("m2", 2)))
+    assert instructions.RenewMessage("m1", 1) in machine.handle(reply("m1", 1, RAISED))
+
+
+@pytest.mark.parametrize("others", [(4, 5), (4, 5, 6)], ids=["tried again", "settled"])
+def test_an_error_in_another_batch_of_the_round_does_not_count(others: tuple[int, ...]) -> None:
+    machine = after_round_1(6)
+    for nodes in (others, (1, 2, 3)):
+        machine.handle(push(f"to{nodes}", *((f"m{node}", node) for node in nodes), round=2))
+    machine.handle(reply("m4", 4, RAISED))
+    assert not only(machine.handle(reply("m1", 1, RAISED)), instructions.RenewMessage)
+
+
+def test_a_strategy_waits_for_no_further_threads() -> None:
+    machine = after_round_1(4)
+    machine.handle(push("b2", ("m1", 1), ("m2", 2), ("m3", 3)))
+    machine.handle(reply("m1", 1, RAISED), reply("m2", 2, RAISED), events.TimePassed(5))
+    output = machine.handle(reply("m1", 1, RAISED, now=5), reply("m2", 2, now=5), reply("m3", 3, now=5))
+    assert only(output, instructions.CloseBatch)
+
+
+def test_a_thread_gets_its_error_as_soon_as_the_quorum_has_replied() -> None:
+    machine = after_round_1(4)
+    machine.handle(*push_from_threads(1, 2, 3, 4), reply("m2", 2), reply("m3", 3))
+    assert only(machine.handle(reply("m1", 1, RAISED)), instructions.CloseBatch)
+
+
+def test_a_thread_gets_its_error_as_soon_as_all_have_replied() -> None:
+    machine = after_round_1(3)
+    machine.handle(*push_from_threads(1, 2, 3), reply("m1", 1, RAISED), reply("m2", 2, RAISED))
+    machine.handle(events.TimePassed(5), reply("m2", 2, now=5), reply("m3", 3, now=5))
+    assert only(machine.handle(reply("m1", 1, RAISED, now=5)), instructions.CloseBatch)
+
+
+def test_a_thread_gets_its_error_at_its_own_timeout() -> None:
+    machine = after_round_1(3)
+    machine.handle(push("of1", ("m1", 1), timeout=10, **OLDER_API), *push_from_threads(2, 3))
+    assert not only(machine.handle(reply("m1", 1, RAISED)), instructions.CloseBatch)
+    assert only(machine.handle(events.TimePassed(12)), instructions.CloseBatch)
