@@ -51,6 +51,7 @@ NOT_READY = [{"type": "Ready", "status": "False"}]
         (service_with({}, version="5"), {"5"}),
         (service_with({"conditions": NOT_READY}), set()),
         (service_with({"conditions": READY, "offered": {"training": "base", "version": "4"}}), {"4"}),
+        (service_with({"conditions": READY, "accepted": {"training": "base", "version": "6"}}), {"6"}),
         (service_with({"conditions": READY, "clusters": [{"version": "2"}, {}]}), {"2"}),
     ],
     ids=[
@@ -58,6 +59,7 @@ NOT_READY = [{"type": "Ready", "status": "False"}]
         "pinned",
         "waits for the newest",
         "offered to edges",
+        "accepted by the rollout",
         "served at an edge",
     ],
 )
@@ -96,3 +98,13 @@ def test_all_versions_stay_until_the_hub_has_listed_its_services():
     assert models.versions("a", "b") is None
     models.services_listed()
     assert completions == [set()]
+
+
+def test_the_model_before_a_retry_stays_until_the_retry_has_one():
+    earlier, later = (
+        {"uri": f"s3://models/team/base/{number}", "sha256": "5b" * 32, "round": number} for number in (2, 5)
+    )
+    training = resources.resource("FederatedTraining", "base", "team", {}, {"earlierModel": earlier})
+    assert protected_versions(training) == {"2"}
+    training["status"]["model"] = later
+    assert protected_versions(training) == {"5"}

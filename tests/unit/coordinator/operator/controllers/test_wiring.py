@@ -336,7 +336,9 @@ async def test_the_hub_fetches_wheels_until_their_training_is_deleted(tmp_path) 
 async def test_the_history_limit_spares_a_training_whose_status_is_restored_meanwhile(
     scene: Scene, run
 ) -> None:
-    edit_during(scene, "delete", KEY.kind, lambda: scene.store.replace_status(*KEY, PLAYED | run))
+    edit_during(
+        scene, "delete", KEY.kind, lambda: scene.store.replace_status(*KEY, {"phase": "Pending", **run})
+    )
     for name in ("a-first", KEY.name):
         await scene.training(name)
         await scene.store.replace_status(KEY.kind, name, KEY.namespace, COMPLETED)
@@ -364,9 +366,18 @@ async def test_the_first_list_is_whole_even_if_an_edge_joins_during_the_pass() -
 async def test_a_retry_ignores_the_failed_job_that_a_new_leader_finds(scene: Scene) -> None:
     await scene.apply()
     await finish(scene, FAILED)
+    scene.runtime.durable = True
     scene.runtime.happened.put_nowait(
         runtimes.Exited(aggregator_workloads.workload_name("uid-3"), 1, None, ())
     )
     await scene.settle()
     await scene.apply(retry=1)
     assert scene.runtime.starts == 2
+
+
+async def test_each_edge_that_joins_later_gets_the_training(scene: Scene) -> None:
+    await scene.apply()
+    for name in (f"edge-{number}" for number in range(8)):
+        await scene.cluster(name)
+        await scene.settle()
+        assert scene.edges.wanted[name]

@@ -142,3 +142,18 @@ async def test_one_whose_claim_is_gone_ends_and_one_that_waits_for_a_disk_stays(
         await asyncio.sleep(86_400)
     assert (runtime.starts, list(runtime.running)) == (1, [])
     assert [line["event"] for line in lines] == ["journal went with its claim"]
+
+
+async def test_one_whose_pvc_is_gone_ends_without_an_error_or_another_attempt(runtime: Refusing) -> None:
+    cleanups = journal_cleanup.JournalCleanups(runtime)
+    deletion = asyncio.create_task(cleanups.run(TIDY))
+    await asyncio.sleep(1)
+    await cleanups.give_up(NAME)
+    await asyncio.wait_for(deletion, 1)
+    assert (runtime.starts, runtime.running) == (1, {})
+    killed = runtimes.Exited(NAME, None, "SIGKILL", ())
+    with structlog.testing.capture_logs() as lines:
+        cleanups.ended(killed)
+        assert not lines
+        cleanups.ended(killed)  # of another Job with this name
+    assert said(lines) == [("journal not removed", 1)]
