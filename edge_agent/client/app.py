@@ -279,6 +279,7 @@ def _load(
         return loading.import_app(config, reference, run_config), run_config
     ranks = group.RankGroup(channel.Setup(config, reference, run_config), output)
     atexit.register(ranks.finish)
+    gc.freeze()  # otherwise each collection visits torch's modules, and delays the reply
     return ranks, run_config
 
 

@@ -86,7 +86,7 @@ class RankGroup:
             }
         )
         _, (_, shared_reply) = results[0]
-        return flower_messages.to_flower(shared_reply.header, shared_reply.copy_array)
+        return flower_messages.to_flower(shared_reply.header, shared_reply.open_array)
 
     def finish(self) -> None:
         """Let the ranks run their exit handlers."""
