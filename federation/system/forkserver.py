@@ -31,6 +31,7 @@ import socket
 import subprocess
 import sys
 import tempfile
+import weakref
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import NoReturn
@@ -218,8 +219,19 @@ def _import_all(first_modules: Sequence[str], path: Path) -> None:
         sys.path.insert(0, packages)
     for name in second_step["modules"]:
         importlib.import_module(name)
+    if "torch" in sys.modules:
+        _skip_teardown_of_torch()
     gc.freeze()  # otherwise the garbage collector would copy shared pages in each fork
     gc.enable()
+
+
+def _skip_teardown_of_torch() -> None:
+    """Keep torch from unregistering its operators at each fork's exit, which takes 0.2 s."""
+    for finalizer in [item for item in gc.get_objects() if type(item) is weakref.finalize]:
+        if (pending := finalizer.peek()) is not None:
+            _, callback, *_ = pending
+            if getattr(callback, "__module__", None) == "torch.library":
+                finalizer.atexit = False
 
 
 def _end(path: Path) -> NoReturn:
