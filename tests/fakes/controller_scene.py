@@ -196,6 +196,7 @@ class Scene:
         first_uid: int = 1,
         claim: str = "",
         retries: bool = False,
+        has_durable_runtime: bool = False,
         build_fetches: Callable[["Scene"], Any] = lambda scene: None,
     ) -> None:
         uids = (f"uid-{n}" for n in itertools.count(first_uid))
@@ -205,6 +206,7 @@ class Scene:
             memory.MemoryStore(now=self._utc_now, new_uid=lambda: next(uids), on_change=self.changes.append)
         )
         self.runtime, self.edges, self.apps = Runtime(), Edges(), Apps()
+        self.runtime.durable = has_durable_runtime
         self.revoked = authorisation.NONE_REVOKED
         operator = wiring.build_operator(
             wiring.Settings(

@@ -362,11 +362,10 @@ async def test_the_first_list_is_whole_even_if_an_edge_joins_during_the_pass() -
     assert [entry.name for entry in scene.edges.wanted["zurich"]] == ["first", "second"]
 
 
-@RETRIES
+@pytest.mark.parametrize("scene", [{"retries": True, "has_durable_runtime": True}], indirect=True)
 async def test_a_retry_ignores_the_failed_job_that_a_new_leader_finds(scene: Scene) -> None:
     await scene.apply()
     await finish(scene, FAILED)
-    scene.runtime.durable = True
     scene.runtime.happened.put_nowait(
         runtimes.Exited(aggregator_workloads.workload_name("uid-3"), 1, None, ())
     )
