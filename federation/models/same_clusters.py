@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from federation.models import round_history
 
@@ -58,3 +58,12 @@ def _reporting(phase: round_history.Phase, metric: str) -> frozenset[str]:
     return frozenset(
         name for name in _counted(phase) if math.isfinite(phase.clusters[name].metrics.get(metric, math.nan))
     )
+
+
+def have_other_rows(partitions: Sequence[Mapping[str, object] | None]) -> bool:
+    """Return whether simulations have divided their data differently, so that equal names mean nothing.
+
+    partitions: the recipe of each; None if it is unknown.
+    """
+    recipes = [partition for partition in partitions if partition]
+    return any(recipe != recipes[0] for recipe in recipes)

@@ -85,11 +85,11 @@ def with_history(card: Card, history: Sequence[round_history.Round]) -> Card:
 def on_same_clusters(cards: Sequence[Card]) -> dict[str, same_clusters.Shared | None]:
     """Return the metrics that different clusters evaluated, on those that evaluated all models.
 
-    A metric is None if there is no such cluster.
+    A metric is None if there is no such cluster, or if the clusters had other partitions.
     """
     evaluations = [_evaluation(card) for card in cards]
     return {
-        f"Evaluate.{name}": same_clusters.shared(evaluations, name)
+        f"Evaluate.{name}": None if _differ_in_partition(cards) else same_clusters.shared(evaluations, name)
         for name in sorted({name for evaluation in evaluations for name in evaluation.metrics})
         if same_clusters.differ(evaluations, name)
     }
@@ -104,7 +104,9 @@ def metric_tables(titles: Sequence[str], cards: Sequence[Card]) -> Iterator[str]
     for name, shared in differing.items():
         if shared is not None:
             by_clusters.setdefault(tuple(shared.clusters), {})[name] = shared.values
-    if differing:
+    if _differ_in_partition(cards):
+        yield "\nThese runs have different partitions, so edges of the same name had other rows."
+    elif differing:
         yield "\nDifferent clusters evaluated these models, so the averages above cannot be compared."
     for clusters, values in by_clusters.items():
         yield tables.plain(f"On the same clusters ({sentences.listed(clusters)}):")
@@ -117,6 +119,12 @@ def side_by_side(
     """Return a table with a column for each model."""
     cells = [[name, *(shown(value, is_exact=is_exact) for value in values)] for name, values in rows.items()]
     return tables.table((head, *titles), cells)
+
+
+def _differ_in_partition(cards: Sequence[Card]) -> bool:
+    return same_clusters.have_other_rows(
+        [(card.get("configuration") or {}).get("partition") for card in cards]
+    )
 
 
 def _evaluation(card: Card) -> round_history.Phase:

@@ -267,7 +267,10 @@ def all_metrics(tables: Sequence[RoundTable], kept_rounds: Sequence[int | None])
 
 
 def side_by_side(
-    tables: Sequence[RoundTable], kept_rounds: Sequence[int | None], name: str
+    tables: Sequence[RoundTable],
+    kept_rounds: Sequence[int | None],
+    partitions: Sequence[dict[str, object] | None],
+    name: str,
 ) -> dict[str, Any]:
     """Return which round stands for each training in a series.
 
@@ -276,7 +279,8 @@ def side_by_side(
     measured = [table.measurement(name, number) for table, number in zip(tables, kept_rounds, strict=True)]
     phases, metric = [phase for _, phase in measured], name.partition("/")[2]
     differ = same_clusters.differ(phases, metric)
-    shared = same_clusters.shared(phases, metric) if differ else None
+    can_share = differ and not same_clusters.have_other_rows(partitions)
+    shared = same_clusters.shared(phases, metric) if can_share else None
     return {
         "keptRounds": list(kept_rounds),
         "rounds": [number for number, _ in measured],

@@ -306,7 +306,8 @@ class Server:
         compared = [self._find(key) for key in request.query.getall("key", [])]
         tables = [await origin.table(training.key) for origin, training in compared]
         kept_rounds = [training.training.kept_round for _, training in compared]
-        return _json(round_table.side_by_side(tables, kept_rounds, request.query.get("name", "")))
+        partitions = [training.record.report.get("partition") for _, training in compared]
+        return _json(round_table.side_by_side(tables, kept_rounds, partitions, request.query.get("name", "")))
 
     async def _clusters(self, _: web.Request) -> web.Response:
         groups = [group for origin in self._sources for group in origin.groups()]

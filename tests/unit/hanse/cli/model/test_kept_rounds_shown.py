@@ -49,6 +49,11 @@ def test_models_are_compared_on_the_same_clusters(tmp_path: Path, is_older: bool
     assert "Evaluate.recall 0.125, 0.875" in text
     assert "Evaluate.accuracy 0.760 0.750" in text.partition("On the same clusters (budapest, cleveland):")[2]
 
+    for edges, path in enumerate(tmp_path.glob(f"*/{outcomes.REPORT_FILE}"), 2):
+        path.write_text(json.dumps(json.loads(path.read_text()) | {"partition": {"edges": edges}}))
+    text = testing.CliRunner().invoke(root.app, command).stdout
+    assert "different partitions" in text and "same clusters" not in text
+
 
 def test_the_summary_draws_the_clusters_that_stayed(tmp_path: Path) -> None:
     histories.append(tmp_path, HISTORY)
