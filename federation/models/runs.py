@@ -61,7 +61,8 @@ class Record:
         """The phase; for a simulation also Interrupted or TimedOut."""
         if self.report:
             return str(self.report["state"])
-        return INTERRUPTED if self.has_exited and self.training.name else self.training.phase
+        was_started = bool(self.training.name or self.notes.name)
+        return INTERRUPTED if self.has_exited and was_started else self.training.phase
 
     @functools.cached_property
     def diverged(self) -> str:

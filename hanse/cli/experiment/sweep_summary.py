@@ -81,6 +81,8 @@ def _describe_best(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
             yield "best", f"{group.runs[0].notes.name} has the {extreme} {ranking.metric}{place}"
         elif len(ranking.partitions[group.partition]) > 1:
             method = rankings.format_settings(group.settings)
+            if any(rival.values and not rival.is_complete for rival in ranking.partitions[group.partition]):
+                place += ", among the settings for which each seed counts"
             yield "best", f"{method} has the {extreme} mean of {ranking.metric} over the seeds{place}"
         else:
             yield "best", f"none, because the runs{place} differ only in their seeds"

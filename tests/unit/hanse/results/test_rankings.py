@@ -4,7 +4,7 @@ import itertools
 
 import pytest
 
-from federation.models.runs import Record
+from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
 from hanse.api.results import Run, Runs
 from hanse.results import rankings
@@ -50,6 +50,11 @@ def test_settings_with_which_a_seed_fails_come_last() -> None:
         ["fragile", "0.9900 (1 of 2)"],
         ["broken", "no result"],
     ]
+    assert sweep_files.format_markdown(ranking).count("has the state Failed") == 2
+
+
+def test_a_run_of_a_sweep_that_ended_before_its_hub_started_is_not_pending() -> None:
+    assert Record(Training({}), has_exited=True, notes=Notes(name="seed=2")).state == "Interrupted"
 
 
 def test_python_gets_a_best_run_despite_a_failed_seed_or_other_data(capsys: pytest.CaptureFixture) -> None:
