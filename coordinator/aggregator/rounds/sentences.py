@@ -93,6 +93,8 @@ def quorum_not_reached(
         )
     tail = f", missing {names_with_reasons(missing)}" if missing else ""
     remedy = "let more clusters join, or lower spec.clusters.minimum"
+    if quorum == 1:
+        remedy = "remove the cause at a cluster, or let another one join"
     return f"{head}{tail}; {remedy}, then {restart_on_hub(training)}"
 
 
