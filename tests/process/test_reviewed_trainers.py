@@ -67,7 +67,10 @@ def test_the_model_has_the_charged_noise_despite_a_crash(tmp_path: Path, has_cop
     assert [(budget["spentEpsilon"], budget["missingReplies"]) for budget in budgets] == [
         (str(EPSILON), 0)
     ] * 3
-    assert budgets[0]["division"] == f"the trainer gets {PERSONS} persons"
+    assert budgets[0]["division"] == (
+        f"the trainer gets {PERSONS} persons; {2 * PERSONS} different keys count as {PERSONS} persons, "
+        "for example 11 and P-0011 as one"
+    )
     weights = safetensors.load_file(run.report["model"]["path"])["weights"]
     of_one_sum = 2 * 0.1 * math.sqrt(ROUNDS / (0.9 * accountant.compute_cost(EPSILON, 1e-5)))
     variance = 2 / PERSONS**2 + 1 / 2**2 if has_copies else 1 / PERSONS**2
