@@ -23,6 +23,8 @@ from federation.wire import hanse_pb2 as pb
 log = logs.get_logger(__name__)
 
 _FEDOPT = (strategies.FedAdam, strategies.FedYogi, strategies.FedAdagrad)
+_FLOAT16_BYTES = 2
+"""A reply may have a narrower type than the model."""
 _NO_STRATEGY = "the ServerApp has its own loop, or uses Flower's older API"
 
 
@@ -107,12 +109,10 @@ class SizeMonitor:
             round_bytes = (self._journal.grown_bytes - grown_bytes) // max(number - last_round, 1)
         values = 0
         is_above_limit = model_bytes > min(self._limits.message, self._limits.update)
-        if is_above_limit and is_whole_round and self._replies_match_model:
-            values = min(map(_count_required_values, headers))
-        # A reply may have a narrower type than the model. An app's own strategy can also dequantize int8, or
-        # read another serialization of any size.
+        # An app's own strategy may read replies in another serialization, which can have any size.
         has_flowers_strategy = self._strategy.__module__.startswith("flwr.")
-        value_bytes = 2 if has_flowers_strategy else 1
+        if is_above_limit and is_whole_round and has_flowers_strategy and self._replies_match_model:
+            values = min(map(_count_required_values, headers))
         return checks.Sizes(
             model_bytes=model_bytes,
             round_bytes=round_bytes or clusters * model_bytes,
@@ -121,8 +121,8 @@ class SizeMonitor:
             round=max(number, 1),
             total_rounds=self._progress.total_rounds,
             largest_array_bytes=max(lengths, default=0),
-            smallest_update_bytes=values if has_flowers_strategy else 0,
-            smallest_message_bytes=codec.PREAMBLE_BYTES + value_bytes * values,
+            smallest_update_bytes=values,
+            smallest_message_bytes=codec.PREAMBLE_BYTES + _FLOAT16_BYTES * values,
             widened_bytes=self._count_widened_bytes(model),
             client_processes=self._client_processes,
             is_fedopt=issubclass(self._strategy, _FEDOPT),

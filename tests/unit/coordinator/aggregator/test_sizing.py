@@ -77,6 +77,7 @@ def test_7b_parameters_fit_by_the_settings_of_the_manual() -> None:
         ({"limit": 3 * MB}, False),  # float16 fits
         ({"limit": 3 * MB // 2}, True),
         ({"limit": 3 * MB // 2, "strategy": object()}, False),  # int8 fits
+        ({"strategy": object()}, False),  # it may read sparse replies
         ({"round": 2}, False),
         ({"limit": 9 * MB, "update": MB // 2}, True),
         ({"limit": 9 * MB, "update": 3 * MB // 2}, False),  # int8 fits
