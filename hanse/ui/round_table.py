@@ -279,12 +279,13 @@ def side_by_side(
     measured = [table.measurement(name, number) for table, number in zip(tables, kept_rounds, strict=True)]
     phases, metric = [phase for _, phase in measured], name.partition("/")[2]
     differ = same_clusters.differ(phases, metric)
-    can_share = differ and not same_clusters.have_other_rows(partitions)
-    shared = same_clusters.shared(phases, metric) if can_share else None
+    partitions_differ = same_clusters.have_other_rows(partitions)
+    shared = same_clusters.shared(phases, metric) if differ and not partitions_differ else None
     return {
         "keptRounds": list(kept_rounds),
         "rounds": [number for number, _ in measured],
         "clustersDiffer": differ,
+        "partitionsDiffer": partitions_differ,
         "shared": None if shared is None else dataclasses.asdict(shared),
     }
 

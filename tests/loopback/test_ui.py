@@ -270,6 +270,21 @@ async def test_progress_is_shown_on_the_same_clusters(tmp_path: Path, tab: async
             await expect(tab.locator(".differences tr", has_text=title).locator("td")).to_have_text(cells)
 
 
+async def test_edges_of_different_partitions_are_not_the_same(tmp_path: Path, tab: async_api.Page) -> None:
+    for name, count in (("long", 3), ("short", 2)):
+        histories.end(tmp_path / name, count, count)
+        histories.append(tmp_path / name, histories.without_the_weakest()[:count])
+        report = tmp_path / name / "report.json"
+        report.write_text(json.dumps(json.loads(report.read_text()) | {"partition": {"seed": count}}))
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        for index in range(2):
+            await tab.get_by_role("checkbox").nth(index).check()
+        await tab.get_by_role("link", name="Compare 2 trainings").click()
+        await expect(tab.get_by_text("These runs have different partitions")).to_be_visible()
+        await expect(tab.get_by_text("same 2 clusters")).to_have_count(0)
+
+
 async def _put_service(api: client.Client, **spec: object) -> None:
     """Store a ModelService that is ready."""
     ready = {"type": "Ready", "status": "True", "reason": "Serving", "message": "Two pods answer."}

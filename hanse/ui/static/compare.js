@@ -144,6 +144,7 @@ export class ComparePage {
             ...settings.map((difference) => row(difference.name, difference.values.map(setting))),
           ),
         )),
+        this.results?.partitionsDiffer && el("p", { class: "note" }, "These runs have different partitions, so edges of the same name had other rows."),
         !settings.length && el("p", { class: "note" }, "All settings are the same."),
       ),
       this.metricsCard(),
