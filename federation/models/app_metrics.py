@@ -46,6 +46,9 @@ _DIGITS: Final = re.compile(r"\d+")
 _WORD: Final = re.compile(r"[^\W_]+")
 _USUAL_ENDINGS: Final = ("accuracy", "acc", "auc", "loss")
 
+PHASES: Final = ("Train", "Evaluate", "ServerEvaluate")
+"""The phases whose metrics describe a model."""
+
 _SHOWN_METRICS: Final = 4
 _PHASE_RANKS: Final = {"ServerEvaluate": 0, "Evaluate": 1, "Train": 2}
 _MAIN_TERMS: Final = (

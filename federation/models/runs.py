@@ -130,7 +130,7 @@ class Record:
     @property
     def main_metrics(self) -> list[str]:
         """The few metrics for a table, the most telling one first."""
-        other_phases = ("Train.", "Evaluate.", "ServerEvaluate.")
+        other_phases = tuple(f"{phase}." for phase in app_metrics.PHASES)
         names = [name for name in self.metrics if not name.startswith(other_phases)]
         main = app_metrics.main(names, self.training.deciding_metric)
         return sorted(app_metrics.shown(names, self.training.deciding_metric), key=lambda name: name != main)

@@ -11,10 +11,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from federation.api import sentences
-from federation.models import round_history, stored_models
+from federation.models import app_metrics, round_history, stored_models
 from federation.models.runs import Record
 
-_PHASES: Final = ("Train", "Evaluate", "ServerEvaluate")
 _Z: Final = 1.959964
 _OVERSHOOT: Final = math.sqrt(2 / math.pi)
 """A gate clips a noisy value to its range. That removes at most so many standard deviations on average."""
@@ -33,7 +32,7 @@ def describe(privacy: Mapping[str, Any], evaluation: round_history.Phase | None)
 
 def label_metric(record: Record, column: str) -> str:
     """Return what a table of runs appends to a value; empty unless the column is a metric with noise."""
-    phase = next((name for name in _PHASES if column.startswith(f"{name}.")), record.phase)
+    phase = next((name for name in app_metrics.PHASES if column.startswith(f"{name}.")), record.phase)
     if column not in record.metrics or not record.has_noise or phase == "ServerEvaluate":
         return ""
     limits = _read_limits(record, column.removeprefix("Evaluate.")) if phase == "Evaluate" else None

@@ -17,6 +17,7 @@ from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
 from federation.api import metric_directions, sentences
+from federation.models import app_metrics
 from federation.models.runs import Record
 from hanse.display import tables
 from hanse.results import figures, model_cards, selection, setting_paths
@@ -25,7 +26,6 @@ from hanse.session.session import Session
 PARTITION_SEED = f"{setting_paths.PARTITION}seed"
 
 _SEED = re.compile(r"(.*[-_.])?(seed|random[-_]state)", re.IGNORECASE)
-_PHASES = ("Train", "Evaluate", "ServerEvaluate")
 
 Settings = tuple[tuple[str, str], ...]
 """Names and values, as users write them."""
@@ -275,7 +275,7 @@ def _find_incomparable(records: Sequence[Record], metric: str, seed_names: Seque
         digests = {run: key.data for run, key in list_remaining(members).items()}
         reasons |= dict.fromkeys(_find_minority(digests), "its data differ from those of the other runs")
     reasons |= _find_failures(list_remaining(records))
-    if metric.partition(".")[0] not in _PHASES:
+    if metric.partition(".")[0] not in app_metrics.PHASES:
         reasons |= _find_other_phases(list_remaining(records), metric)
     # A strategy that samples its edges asks other ones with each seed.
     for members in _split(records, lambda record: _read(record, seed_names)).values():

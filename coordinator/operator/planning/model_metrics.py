@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from federation.models import round_history, training_status
+from federation.models import app_metrics, round_history, training_status
 from federation.models.training_view import Training
 from federation.telemetry import metrics
 
@@ -27,7 +27,6 @@ MAXIMUM_CLUSTERS: Final = 200
 
 MAXIMUM_NAME_CHARACTERS: Final = 64
 
-_MEASURED: Final = ("Train", "Evaluate", "ServerEvaluate")
 _UNUSUAL: Final = re.compile(r"[^a-z0-9]+")
 _WHERE: Final = re.compile(
     r"^(train|training|eval|evaluate|evaluation|val|valid|validation|test|server|central)_"
@@ -92,7 +91,10 @@ def _last_metrics(entries: Iterable[training_status.Entry]) -> dict[str, dict[st
     """Return the metrics of the last round of each phase."""
     last: dict[str, training_status.Entry] = {}
     for entry in entries:
-        if entry["phase"] in _MEASURED and entry["round"] >= last.get(entry["phase"], entry)["round"]:
+        if (
+            entry["phase"] in app_metrics.PHASES
+            and entry["round"] >= last.get(entry["phase"], entry)["round"]
+        ):
             last[entry["phase"]] = entry
     return {phase: entry["values"] for phase, entry in last.items()}
 
@@ -108,7 +110,7 @@ def _of_round(training: str, record: round_history.Round) -> Iterator[metrics.Sa
         for metric, value in _of_reply(train, train.clusters[cluster]):
             if value is not None:
                 yield metrics.Sample(metric, float(value), (training, cluster))
-    for phase in _MEASURED:
+    for phase in app_metrics.PHASES:
         clusters = record.phases.get(phase, round_history.Phase()).clusters
         for cluster in sorted(clusters)[:MAXIMUM_CLUSTERS]:
             for kind, label, value in named(clusters[cluster].metrics):
