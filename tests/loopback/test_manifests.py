@@ -171,7 +171,8 @@ async def test_what_join_applies_is_what_kustomize_makes(
         joined = permissions.by_kind_and_name(edge_manifests.agent(invitation, registry=registry))
         kustomized = permissions.by_kind_and_name(rendered[installation])
         template = kustomized["Deployment", "hanse-agent"]["spec"]["template"]
-        template["metadata"]["annotations"][edge_manifests.INVITATION] = edge_manifests.mark(invitation)
+        mark = edge_manifests.mark(invitation, template["spec"]["containers"][0]["image"])
+        template["metadata"]["annotations"][edge_manifests.INVITATION] = mark
         invited = permissions.by_kind_and_name(edge_manifests.invitation_manifests(invitation))
         assert joined == {**kustomized, **invited}
         assert invited.keys() == {

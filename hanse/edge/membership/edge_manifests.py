@@ -193,10 +193,11 @@ def agent(
     ]
     for manifest in base:
         if manifest["kind"] == "Deployment":
-            pod = manifest["spec"]["template"]["metadata"]
-            pod.setdefault("annotations", {})[INVITATION] = mark(invitation)
+            pod = manifest["spec"]["template"]
+            image = pod["spec"]["containers"][0]["image"]
+            pod["metadata"].setdefault("annotations", {})[INVITATION] = mark(invitation, image)
             if invitation.pull_secret:
-                manifest["spec"]["template"]["spec"]["imagePullSecrets"] = [{"name": invitation.pull_secret}]
+                pod["spec"]["imagePullSecrets"] = [{"name": invitation.pull_secret}]
     # The pod cannot start before the objects that it mounts exist, so the invitation comes first.
     return manifest_files.ordered(
         [*base, *invitation_manifests(invitation, namespace=namespace), *_guard(namespace)]
@@ -259,16 +260,24 @@ def _secret(name: str, namespace: str, texts: Mapping[str, str], labels: Mapping
     }
 
 
-def mark(invitation: Invitation) -> str:
-    """Return a digest that identifies an invitation: of everything that the agent reads at its start,
-    including the token and the proxy's login.
+def read_mark(manifests: list[Manifest]) -> str:
+    """Return the `mark` of the agent's pods; empty if these manifests have no Deployment."""
+    for manifest in manifests:
+        if manifest["kind"] == "Deployment":
+            return str(manifest["spec"]["template"]["metadata"]["annotations"][INVITATION])
+    return ""
+
+
+def mark(invitation: Invitation, image: str) -> str:
+    """Return a digest that tells the pods of one join from earlier ones. It covers the agent's image and
+    everything that the agent reads at its start, including the token and the proxy's login.
 
     Neither can be guessed from it: the token has 256 random bits, and so has the salt that replaces it.
     """
     confidential = invitation.token
     if invitation.proxy_login:
         confidential = f"{invitation.token or invitation.salt}{json.dumps(invitation.proxy_login)}"
-    return hashlib.sha256(f"{_configuration(invitation)}{confidential}".encode()).hexdigest()
+    return hashlib.sha256(f"{image}{_configuration(invitation)}{confidential}".encode()).hexdigest()
 
 
 def _configuration(invitation: Invitation) -> str:

@@ -239,7 +239,7 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
 
         await name_check.check(invitation)
     await _apply(session, planned, skip_checks=skip_checks)
-    marked = "" if request.only_invitation else edge_manifests.mark(invitation)
+    marked = edge_manifests.read_mark(planned.manifests)
     await join_progress.restart_denied_agents(api, namespace, marked)
     report(f"{len(planned.all_manifests)} objects applied; the agent starts in namespace {namespace}")
     try:

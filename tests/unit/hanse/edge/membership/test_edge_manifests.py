@@ -100,10 +100,19 @@ def test_the_proxys_password_reaches_the_agent_in_a_secret_alone(tmp_path: pathl
 
 def test_another_password_replaces_the_pod_and_cannot_be_guessed_from_it() -> None:
     def mark(password: str, token: str) -> str:
-        return edge_manifests.mark(invitation(proxy=f"me:{password}@proxy", token=token, is_member=True))
+        return edge_manifests.mark(
+            invitation(proxy=f"me:{password}@proxy", token=token, is_member=True), "agent:1"
+        )
 
     assert mark("old", TOKEN) == mark("old", TOKEN) != mark("new", TOKEN)
     assert mark("old", "") != mark("old", "")
+
+
+def test_an_upgrade_does_not_take_the_old_pod_for_the_new_one() -> None:
+    member = invitation(token="", is_member=True)
+    old, again, new = (edge_manifests.read_mark(edge_manifests.agent(member, tag=tag)) for tag in "112")
+    assert old == again != new
+    assert edge_manifests.read_mark(edge_manifests.invitation_manifests(member)) == ""
 
 
 @pytest.mark.parametrize(
