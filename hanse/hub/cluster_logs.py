@@ -86,7 +86,8 @@ async def _read_at_hub(
     if collects and not of_clients:
         raise Refused(
             f"the hub has no line of {process} for {training}. A client sends what its app prints, if its "
-            "owner's rule has no egress policy. For the client's whole log, ask the edge's owner"
+            "owner's rule has `appOutput: Allow` and no egress policy. For the client's whole log, ask the "
+            "edge's owner"
         )
     for origin, text in of_clients[-tail:]:
         on_line(origin, text)

@@ -30,8 +30,9 @@ def test_who_is_put_out_and_who_crashes_is_named_with_its_last_lines(clusters: C
     fills, crashes, *other_edges = clusters.edges
     if not clusters.kubectl(fills, "get", "nodes", "-o", "jsonpath={..capacity.ephemeral-storage}"):
         pytest.skip("this lab's nodes do not measure their disk, as on tmpfs")
-    clusters.offer(fills, name, {"behaviour": "fills"})
-    clusters.offer(crashes, name, {"behaviour": "exits-hard"})
+    rules = [{"name": "trials", "datasets": [name], "appOutput": "Allow"}]
+    clusters.offer(fills, name, {"behaviour": "fills"}, rules=rules)
+    clusters.offer(crashes, name, {"behaviour": "exits-hard"}, rules=rules)
     for edge in other_edges:
         clusters.offer(edge, name)
     clusters.train(
