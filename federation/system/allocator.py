@@ -31,8 +31,8 @@ ARENAS = 1
 freed. Rounds take as long as with two (1 and 100 MB).
 """
 
-YOUNG_OBJECTS, YOUNG_OBJECTS_PER_CLUSTER = 700, 100
-"""After this many new objects, Python's garbage collector runs. The first number is Python's default."""
+YOUNG_OBJECTS_PER_CLUSTER = 100
+"""After this many new objects for each cluster, Python's garbage collector runs."""
 
 _M_TRIM_THRESHOLD = -1
 _M_MMAP_THRESHOLD = -3
@@ -57,9 +57,10 @@ def collect_for(clusters: int) -> None:
     """Let the objects of one message to each cluster die before the garbage collector visits them.
 
     Otherwise they count as old. Each cluster then causes more collections of all objects, and makes each one
-    longer, so the cost of a round grows with the square of the clusters.
+    longer, so the cost of a round grows with the square of the clusters. A higher threshold, such as one
+    that an app has set, stays.
     """
-    gc.set_threshold(max(YOUNG_OBJECTS, YOUNG_OBJECTS_PER_CLUSTER * clusters))
+    gc.set_threshold(max(gc.get_threshold()[0], YOUNG_OBJECTS_PER_CLUSTER * clusters))
 
 
 def return_free_pages() -> bool:

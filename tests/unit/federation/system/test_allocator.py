@@ -4,11 +4,14 @@ cannot be undone.
 
 from __future__ import annotations
 
+import gc
 import platform
 import subprocess
 import sys
 
 import pytest
+
+from federation.system import allocator
 
 pytestmark = pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="glibc's allocator only")
 
@@ -42,3 +45,15 @@ def test_what_transfers_leave_between_blocks_in_use_is_given_back() -> None:
     scattered, left = map(int, ended.stdout.split())
     assert scattered > 60_000_000
     assert left < 40_000_000
+
+
+def test_clusters_raise_the_collectors_threshold_and_never_lower_it() -> None:
+    before = gc.get_threshold()
+    try:
+        gc.set_threshold(2000)
+        allocator.collect_for(3)
+        assert gc.get_threshold()[0] == 2000
+        allocator.collect_for(1000)
+        assert gc.get_threshold()[0] == 100_000
+    finally:
+        gc.set_threshold(*before)
