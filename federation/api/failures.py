@@ -144,6 +144,8 @@ class Cause:
 
 def app_frames(traceback: str) -> list[Frame]:
     """Return the frames in the app's own files, the innermost last."""
+    if 'File "' not in traceback:  # much faster than the pattern
+        return []
     frames = (
         Frame(file, int(line), function, code) for file, line, function, code in _FRAME.findall(traceback)
     )

@@ -12,6 +12,7 @@ Source: the FAB rules of `flwr.cli.build` and `flwr.common.constant`, flwr 1.41.
 
 import contextlib
 import dataclasses
+import functools
 import hashlib
 import io
 import os
@@ -494,9 +495,14 @@ def _git_spec(lines: Sequence[str]) -> _Matches:
     return _spec(patterns)
 
 
+@functools.lru_cache(maxsize=32)  # the default patterns are the same for each app
+def _compile_patterns(patterns: tuple[str, ...]) -> pathspec.GitIgnoreSpec:
+    return pathspec.GitIgnoreSpec.from_lines(patterns)
+
+
 def _spec(patterns: Sequence[str]) -> _Matches:
     """Return a function that tells whether a name matches the patterns. Raises: ValueError."""
-    spec = pathspec.GitIgnoreSpec.from_lines(patterns)
+    spec = _compile_patterns(tuple(patterns))
 
     def matches(name: str) -> bool:
         return spec.match_file(name.encode("utf-8", "replace").decode())  # names on a disk may not be UTF-8

@@ -321,8 +321,13 @@ def _encode(body: Any) -> bytes:
     return _NOT_IN_YAML.sub(lambda match: f"\\u{ord(match[0]):04x}", text).encode()
 
 
-def _create_tls_context(configuration: Any) -> ssl.SSLContext:
-    """Read the files that the library's configuration names, or raise NotConfigured."""
+def _create_tls_context(configuration: Any) -> ssl.SSLContext | bool:
+    """Read the files that the library's configuration names, or raise NotConfigured.
+
+    Returns True, which means aiohttp's default, for plain HTTP. That saves loading the system's CAs again.
+    """
+    if configuration.host.startswith("http://") and configuration.verify_ssl and not configuration.cert_file:
+        return True
     try:
         context = ssl.create_default_context(
             cafile=configuration.ssl_ca_cert, cadata=configuration.ca_cert_data

@@ -7,6 +7,7 @@ Both ways to build an image use it. manifests/images/Dockerfile runs:
 
 from __future__ import annotations
 
+import os
 import shutil
 import sys
 from pathlib import Path
@@ -39,17 +40,24 @@ def files() -> dict[Path, Path]:
         if path.parts[0] != bundled.REQUIREMENTS.name  # no image builds images
     }
     for package in ("hanse", *name_clashes.PACKAGES):
-        for original in (bundled.PACKAGES_ROOT / package).rglob("*"):
-            path = original.relative_to(bundled.PACKAGES_ROOT)
-            is_left_out = any(part.startswith(".") or part in _LEFT_OUT for part in path.parts)
-            if (path.suffix in _KINDS or path.name == "LICENSE") and not is_left_out:
-                originals[path] = original
+        for parent, directories, names in os.walk(bundled.PACKAGES_ROOT / package):
+            directories[:] = filter(_is_included, directories)
+            place = Path(parent).relative_to(bundled.PACKAGES_ROOT)
+            for name in filter(_is_included, names):
+                if (path := place / name).suffix in _KINDS or name == "LICENSE":
+                    originals[path] = bundled.PACKAGES_ROOT / path
     return dict(sorted(originals.items()))
 
 
+def _is_included(name: str) -> bool:
+    return not name.startswith(".") and name not in _LEFT_OUT
+
+
 def copy(directory: Path) -> None:
-    for path, original in files().items():
-        (directory / path).parent.mkdir(parents=True, exist_ok=True)
+    originals = files()
+    for parent in {path.parent for path in originals}:
+        (directory / parent).mkdir(parents=True, exist_ok=True)
+    for path, original in originals.items():
         shutil.copyfile(original, directory / path)
 
 
