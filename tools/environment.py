@@ -37,6 +37,7 @@ SOURCES = {
     "cert": "SSL_CERT_FILE",
 }
 PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
+MAIN_UV = ROOT / ".venv" / "bin" / "uv"
 PIP = ("-m", "pip", "install", "--quiet", "--disable-pip-version-check")
 
 
@@ -100,8 +101,10 @@ def sources(python):
 
 
 def installers(venv, python, lock):
-    """Ways to install, best first: uv (taken from the lock itself) needs seconds, pip a minute."""
+    """Ways to install, best first: uv (from .venv, or from the lock itself) needs seconds, pip a minute."""
     uv = venv / "bin" / "uv"
+    if not uv.exists() and MAIN_UV.exists():
+        uv = MAIN_UV
     if not uv.exists():
         uv_requirement = re.search(r"^uv==(?:.*\\\n)+.*\n", lock.read_text(), re.MULTILINE)
         if uv_requirement:
