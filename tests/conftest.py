@@ -41,12 +41,13 @@ import typer.testing
 
 import federation.trust  # noqa: F401  (before anything imports grpc: no TLS 1.2)
 from federation.kube import client
-from federation.system import forkserver, library_settings, open_files
+from federation.system import allocator, forkserver, library_settings, open_files
 from hanse.simulation.local import fork_servers
 from tests.fakes import controlplane
 
 # With Python's default of 700 allocations, garbage collection takes a quarter of the time to load the tests.
 gc.set_threshold(50_000)
+allocator.return_large_blocks(arenas=None)  # as Hanse's processes do; it saves page faults
 
 IN_CI = os.environ.get("CI") in {"true", "1"}
 SEED = int(os.environ.get("HANSE_TEST_SEED") or (20260101 if IN_CI else secrets.randbelow(2**32)))

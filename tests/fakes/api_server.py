@@ -10,7 +10,6 @@ from __future__ import annotations
 
 import asyncio
 import collections
-import copy
 import dataclasses
 import itertools
 import json
@@ -251,7 +250,7 @@ class ApiServer:
         return web.json_response(self._store("ADDED" if existing is None else "MODIFIED", kind, path, merged))
 
     def _store(self, type_: str, kind: kinds.Kind, path: str, body: Object) -> Object:
-        body = copy.deepcopy(body) | {"apiVersion": kind.api_version, "kind": kind.kind}
+        body = _copy(body) | {"apiVersion": kind.api_version, "kind": kind.kind}
         metadata = body.setdefault("metadata", {})
         metadata.setdefault("uid", f"uid-{next(self._numbers)}")
         metadata.setdefault("creationTimestamp", "2026-03-01T12:00:00Z")
@@ -268,7 +267,7 @@ class ApiServer:
         namespace = path.split("/")[-3]
         pod_path = f"/api/v1/namespaces/{namespace}/pods/{name}"
         if pod_path not in self._objects:
-            template = copy.deepcopy(job["spec"]["template"])
+            template = _copy(job["spec"]["template"])
             owner = {"kind": "Job", "name": job["metadata"]["name"], "uid": job["metadata"]["uid"]}
             template["metadata"] |= {"name": name, "namespace": namespace, "ownerReferences": [owner]}
             self._store("ADDED", kinds.KNOWN["Pod"], pod_path, template)
@@ -282,13 +281,18 @@ class ApiServer:
                 self._remove(dependent_path)
 
     def _notify_watches(self, plural: str, type_: str, obj: Object) -> None:
+        event = (plural, type_, _copy(obj))  # its readers do not change it
         if self.history is not None:
-            self.history.append((int(self._version()), (plural, type_, copy.deepcopy(obj))))
+            self.history.append((int(self._version()), event))
         for queue in self._watches:
-            queue.put_nowait((plural, type_, copy.deepcopy(obj)))
+            queue.put_nowait(event)
 
     def _version(self) -> str:
         return str(next(self._numbers))
+
+
+def _copy(obj: Object) -> Object:
+    return json.loads(json.dumps(obj))
 
 
 def _refused(status: int, reason: str, message: str) -> web.Response:

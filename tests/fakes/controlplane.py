@@ -44,6 +44,8 @@ CONTROLLERS = (
     "persistentvolumeclaim-protection-controller",
 )
 _PR_SET_PDEATHSIG = 1
+_LESS_CPU_TIME = {"GOGC": "400", "GOMAXPROCS": "1"}
+"""Go collects garbage less often, and no idle thread spins."""
 
 MINOR_VARIABLE = "HANSE_TEST_KUBERNETES"
 """An environment variable with the minor version of Kubernetes that tests use, such as 1.34."""
@@ -236,7 +238,7 @@ def _spawn(plane: ControlPlane, name: str, program: pathlib.Path, *arguments: st
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,
-                env={**os.environ, "GOGC": "400"},  # less processor time for more memory
+                env=os.environ | _LESS_CPU_TIME,
                 start_new_session=True,
                 preexec_fn=lambda: libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL),
             )

@@ -7,6 +7,7 @@ it reads one training from each line of its input, and prints one line with the 
 from __future__ import annotations
 
 import contextlib
+import gc
 import importlib
 import io
 import json
@@ -139,4 +140,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(50_000)  # as in conftest.py
     main()

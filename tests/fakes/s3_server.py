@@ -8,6 +8,7 @@ it ends when its standard input closes.
 """
 
 import argparse
+import gc
 import json
 import logging
 import os
@@ -83,4 +84,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(50_000)  # as in conftest.py
     main()

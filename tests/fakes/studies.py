@@ -6,6 +6,7 @@ As a program, it reads one study from each line of its input, and prints one lin
 from __future__ import annotations
 
 import contextlib
+import gc
 import importlib
 import json
 import os
@@ -134,4 +135,5 @@ def main() -> None:
 
 
 if __name__ == "__main__":
+    gc.set_threshold(50_000)  # as in conftest.py
     main()

@@ -2,9 +2,10 @@
 
 import contextlib
 import dataclasses
+import os
 import pathlib
 import random
-import subprocess
+import signal
 import sys
 from collections.abc import Iterator
 
@@ -17,9 +18,11 @@ from flwr.compat.common import recorddict_compat
 from edge_agent.agent.clients import client_workloads
 from edge_agent.client import config
 from edge_agent.policy import decision
+from federation.system import forkserver
 from federation.wire import assignments
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
+from tests.process import running
 
 federation = fakes.federation
 
@@ -82,6 +85,11 @@ fl.client.start_client(server_address="127.0.0.1:9", client=Client().to_client()
 """
 
 
+@pytest.fixture(autouse=True)
+def _forks(fork_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv(forkserver.VARIABLE, fork_server)
+
+
 class Edge:
     def __init__(self, federation: fakes.Federation, entry_points: str, code: str) -> None:
         self.federation, self.results = federation, federation.directory / "results"
@@ -92,7 +100,7 @@ class Edge:
         federation.expect("zurich")
 
     @contextlib.contextmanager
-    def client(self, data_revision: int = 0, **changes: object) -> Iterator[subprocess.Popen]:
+    def client(self, data_revision: int = 0, **changes: object) -> Iterator[running.Command]:
         """Run a client, and kill it after the block."""
         certificate = self.federation.credentials_of(fakes.identity("zurich")).path
         workload = client_workloads.build_process(
@@ -110,12 +118,22 @@ class Edge:
         workload.directory.mkdir(parents=True, exist_ok=True)
         for name, content in workload.files.items():
             (workload.directory / name).write_bytes(content)
-        with subprocess.Popen(workload.argv, cwd=workload.directory) as process:
-            try:
-                self.federation.started()
-                yield process
-            finally:
-                process.kill()
+        process = running.Command(
+            workload.argv,
+            directory=workload.directory,
+            environment=os.environ,
+            server=forkserver.given(),
+            stdin=0,
+            stdout=1,
+            stderr=2,
+        )
+        try:
+            self.federation.started()
+            yield process
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                process.send_signal(signal.SIGKILL)
+            process.wait()
 
     def ask(self, content: RecordDict, message_type: str = "train") -> Message:
         (reply,) = self.federation.grid.send_and_receive(

@@ -2,14 +2,15 @@
 
 import os
 import pty
-import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
+from federation.system import forkserver
 from hanse.edge import machines
 from tests.process import machines as sites
+from tests.process import running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine]
 
@@ -25,15 +26,18 @@ def test_a_pipe_at_a_terminal_approves_nothing(tmp_path_factory: pytest.TempPath
     with (
         os.fdopen(keyboard, "rb"),
         os.fdopen(terminal, "wb"),
+        Path(os.devnull).open("r+b") as nothing,
         sites.federation(place, sites.write_training(place / "scenario")) as (hub, site),
     ):
 
         def approve(at_terminal: tuple[str, ...], *options: str) -> int:
-            return subprocess.call(
+            return running.Command(
                 [sys.executable, "-m", "hanse.cli.main", "approve", "-q", sites.TRAINING, *options],
-                env={**os.environ, machines.VARIABLE: str(site.directory)},
-                **{name: terminal if name in at_terminal else subprocess.DEVNULL for name in STREAMS},
-            )
+                directory=place,
+                environment={**os.environ, machines.VARIABLE: str(site.directory)},
+                server=forkserver.given(),
+                **{name: terminal if name in at_terminal else nothing.fileno() for name in STREAMS},
+            ).wait()
 
         site.join(hub.invitation())
         site.hanse("datasets", "offer", "numbers", place / "data")

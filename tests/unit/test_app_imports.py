@@ -26,6 +26,8 @@ def uses_in(root: Path) -> Iterator[tuple[str, ast.Call | None]]:
             if isinstance(node, ast.ImportFrom) and not node.level and node.module.startswith(PACKAGES)
             for alias in node.names
         }
+        if not imported:
+            continue
         yield from ((name, None) for name in imported.values())
         calls = {node.func: node for node in ast.walk(tree) if isinstance(node, ast.Call)}
         for function in (node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)):

@@ -15,7 +15,10 @@ INSIDERS = ("federation/flower/", "tests/bench/ray_simulation.py")
 
 def flwr_imports(path: Path) -> Iterator[tuple[int, str]]:
     """Line and module of every import from flwr in this file, also those inside functions."""
-    for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+    source = path.read_text(encoding="utf-8")
+    if "flwr" not in source:
+        return
+    for node in ast.walk(ast.parse(source)):
         if isinstance(node, ast.ImportFrom):
             if node.module == "flwr":
                 yield from ((node.lineno, f"flwr.{alias.name}") for alias in node.names)

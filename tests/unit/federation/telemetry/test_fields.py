@@ -24,7 +24,10 @@ def logged() -> Iterator[tuple[str, str, ast.Call]]:
         for path in sorted((ROOT / package).rglob("*.py")):
             if "_pb2" in path.name or "app" in path.relative_to(ROOT / package).parts[:-1]:
                 continue
-            for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
+            source = path.read_text(encoding="utf-8")
+            if not re.search(r"log[\s)]*\.", source):
+                continue
+            for node in ast.walk(ast.parse(source)):
                 if not (isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute)):
                     continue
                 base = node.func.value

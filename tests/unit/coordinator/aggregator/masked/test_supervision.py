@@ -64,7 +64,10 @@ class Batch:
     def aggregate(self, strategy: Any, replies: Sequence[Message] | None = None) -> Any:
         replies = self.replies if replies is None else replies
         with averages.used(None, self.supervisor.for_flowers_average):
-            return self.supervisor.aggregation(strategy, lambda: strategy.aggregate_train(1, replies))
+            return self.supervise(strategy, replies)
+
+    def supervise(self, strategy: Any, replies: Sequence[Message]) -> Any:
+        return self.supervisor.aggregation(strategy, lambda: strategy.aggregate_train(1, replies))
 
 
 def drawn(size: int = 40, dtype: str = "float32", count: int = 3) -> np.ndarray:
@@ -185,16 +188,18 @@ def rounds(rule: Rule, size: int, dtype: str, supervisors: Sequence[Any]) -> np.
     """Return the model after a round for each supervisor. None stands for a round without masks."""
     random = np.random.default_rng(size)
     model, optimum = (random.normal(0, scale, size).astype(dtype) for scale in (1, 0.1))
-    for number, supervisor in enumerate(supervisors, start=1):
-        singles = (model + 0.3 * (optimum - model) + random.normal(0, 0.01, (3, size))).astype(dtype)
-        batch, scale = Batch(singles), dataclasses.replace(SCALE, limit=SCALE.limit - number)
-        if supervisor is not None:
-            slot, batch.supervisor = (
-                dataclasses.replace(batch.slot, model=Array(model).data, scale=scale),
-                supervisor,
-            )
-            batch.plain = supervisor.replies(batch.plain, {slot: Array(batch.real)}, number=number)
-        model = batch.aggregate(Own(rule, model), batch.plain)[0]["w"].numpy()
+    # Once for all rounds, as in an aggregator: it searches all loaded modules.
+    with averages.used(None, lambda *arguments: batch.supervisor.for_flowers_average(*arguments)):
+        for number, supervisor in enumerate(supervisors, start=1):
+            singles = (model + 0.3 * (optimum - model) + random.normal(0, 0.01, (3, size))).astype(dtype)
+            batch, scale = Batch(singles), dataclasses.replace(SCALE, limit=SCALE.limit - number)
+            if supervisor is not None:
+                slot, batch.supervisor = (
+                    dataclasses.replace(batch.slot, model=Array(model).data, scale=scale),
+                    supervisor,
+                )
+                batch.plain = supervisor.replies(batch.plain, {slot: Array(batch.real)}, number=number)
+            model = batch.supervise(Own(rule, model), batch.plain)[0]["w"].numpy()
     return model
 
 
