@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import ast
 import asyncio
+import contextlib
 import functools
 import gc
 import os
 import random
 import secrets
 import shutil
-import signal
 import sys
 import threading
 from collections.abc import AsyncIterator, Generator, Iterator
@@ -25,6 +25,8 @@ os.environ["FLWR_TELEMETRY_ENABLED"] = "0"
 # No test asks an index by accident, or writes a lock into an example.
 os.environ["HANSE_AUTO_LOCK"] = "0"
 os.environ["HANSE_CPU_INDEX"] = ""
+# In child processes, numpy's idle threads sleep at once, instead of spinning.
+os.environ["OPENBLAS_THREAD_TIMEOUT"] = "4"
 
 # Each core has a worker, so numpy's idle threads would slow the others. Child processes choose themselves.
 if "OPENBLAS_NUM_THREADS" not in os.environ:
@@ -38,14 +40,14 @@ import pytest
 import structlog
 import typer.main
 import typer.testing
+from looptime._internal import plugin as looptime_plugin
 
 import federation.trust  # noqa: F401  (before anything imports grpc: no TLS 1.2)
 from federation.kube import client
-from federation.system import allocator, forkserver, library_settings, open_files
-from hanse.simulation.local import fork_servers
-from tests.fakes import controlplane
+from federation.system import allocator, forkserver
+from tests.fakes import controlplane, session_forks
 
-# With Python's default of 700 allocations, garbage collection takes a quarter of the time to load the tests.
+# With Python's default of 700 allocations, the tests spend much of their time in garbage collection.
 gc.set_threshold(50_000)
 allocator.return_large_blocks(arenas=None)  # as Hanse's processes do; it saves page faults
 
@@ -68,6 +70,9 @@ hypothesis.settings.load_profile("hanse")
 # CliRunner would build all of hanse's commands from their signatures for each call.
 typer.testing._get_command = functools.cache(typer.main.get_command)
 
+# looptime would search pytest-asyncio for each use of each fixture. No test overrides that plugin's fixtures.
+looptime_plugin._should_patch = lambda fixture, _: fixture.func.__module__ == "pytest_asyncio.plugin"
+
 # By default, structlog takes half a second to draw a traceback with all local variables.
 structlog.get_config()["processors"][-1].exception_formatter = structlog.dev.plain_traceback
 
@@ -82,6 +87,7 @@ if sys.version_info < (3, 11, 8):
 
     ast.parse = _parse_in_turn
 
+FORK_SERVER = pytest.StashKey[str]()
 SHARED_MEMORY = Path("/dev/shm")
 MARKS_BY_FIXTURE = {
     "control_plane": "controlplane",
@@ -120,6 +126,17 @@ def _free_memory(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPa
     directory = tmp_path_factory.getbasetemp()
     if directory.is_relative_to(SHARED_MEMORY) and not request.session.testsfailed:
         shutil.rmtree(directory, ignore_errors=True)
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Loading the tests makes many objects and little garbage."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
@@ -197,28 +214,34 @@ async def api(control_plane: controlplane.ControlPlane) -> AsyncIterator[client.
 
 @pytest.fixture(scope="session")
 def interruptible() -> Iterator[None]:
-    """A shell's background job ignores Ctrl-C, and nohup a closed terminal. The tests' processes must not.
+    with session_forks.allow_interrupts():
+        yield
 
-    A new program inherits an ignored signal, but no handler.
-    """
-    handlers = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: lambda *_: None}
-    ignored = [number for number in handlers if signal.getsignal(number) is signal.SIG_IGN]
-    for number in ignored:
-        signal.signal(number, handlers[number])
-    yield
-    for number in ignored:
-        signal.signal(number, signal.SIG_IGN)
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_setupnodes(config: pytest.Config) -> None:
+    """Start one fork server for all workers."""
+    stack = contextlib.ExitStack()
+    config.add_cleanup(stack.close)
+    config.stash[FORK_SERVER] = stack.enter_context(session_forks.run_server())
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_configure_node(node) -> None:
+    node.workerinput["fork_server"] = node.config.stash[FORK_SERVER]
 
 
 @pytest.fixture(scope="session")
-def fork_server(interruptible: None, tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """A server whose forks have imported everything, which is most of what a small federation costs.
+def fork_server(interruptible: None, pytestconfig: pytest.Config) -> Iterator[str]:
+    """A server whose forks have imported everything, which is most of what a small federation costs."""
+    if hasattr(pytestconfig, "workerinput"):
+        yield pytestconfig.workerinput["fork_server"]
+    else:
+        with session_forks.run_server() as server:
+            yield server
 
-    A module that starts processes names it in the variable `forkserver.VARIABLE`.
-    """
-    directory = tmp_path_factory.mktemp("fork-server")
-    with_tests = {library_settings.OPENMP: "1", "PYTHONPATH": str(Path(__file__).resolve().parents[1])}
-    modules = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY, "tests.process.preload")
-    open_files.raise_limit()
-    with forkserver.running(directory, modules, fork_servers.environment() | with_tests) as server:
-        yield server
+
+@pytest.fixture
+def forks(fork_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let Hanse start its processes as forks of that server."""
+    monkeypatch.setenv(forkserver.VARIABLE, fork_server)

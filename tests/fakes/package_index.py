@@ -56,6 +56,7 @@ class Index:
             "UV_CACHE_DIR": str(cache / "uv"),
             "PIP_CONFIG_FILE": os.devnull,
             "PIP_FIND_LINKS": "",
+            "SSL_CERT_DIR": "",  # uv would read each of its files in each call
             "NO_PROXY": "127.0.0.1",
             "XDG_CACHE_HOME": str(cache),
             "HANSE_AUTO_LOCK": "1",

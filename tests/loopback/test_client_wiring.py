@@ -24,6 +24,8 @@ from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 from tests.process import running
 
+pytestmark = pytest.mark.usefixtures("forks")
+
 federation = fakes.federation
 
 ASSIGNMENT = assignments.Assignment(
@@ -83,11 +85,6 @@ class Client(fl.client.NumPyClient):
 
 fl.client.start_client(server_address="127.0.0.1:9", client=Client().to_client())
 """
-
-
-@pytest.fixture(autouse=True)
-def _forks(fork_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(forkserver.VARIABLE, fork_server)
 
 
 class Edge:

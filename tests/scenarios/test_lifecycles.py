@@ -12,10 +12,9 @@ from pathlib import Path
 import numpy as np
 import pytest
 
-from federation.system import forkserver
 from tests.scenarios import actors, apps
 
-pytestmark = pytest.mark.linux
+pytestmark = [pytest.mark.linux, pytest.mark.usefixtures("forks")]
 
 RELEASE = {"arrays": ["weights"], "replyIntervalSeconds": 0, "metrics": "EachRound"}
 PLAIN = actors.Protection(values=2_200_000)  # from 8 MiB on, sent models go into files too
@@ -48,11 +47,6 @@ MASKED_TRAINER = dataclasses.replace(
 """DP-SGD under secure aggregation."""
 SMALL = actors.Protection(edges=1, values=10_000)
 ROUNDS = 5
-
-
-@pytest.fixture(autouse=True)
-def _forks(fork_server: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv(forkserver.VARIABLE, fork_server)
 
 
 def assert_random(journal: bytes) -> None:

@@ -209,6 +209,7 @@ def test_a_file_is_no_directory(directory: Path) -> None:
     refused(["notes.txt", "directory"], directory / "notes.txt")
 
 
+@pytest.mark.usefixtures("forks")
 def test_port_in_use(directory: Path) -> None:
     """The message contains the port, and the program that uses it is not disturbed."""
     with socket.create_server(("127.0.0.1", 0)) as occupied:

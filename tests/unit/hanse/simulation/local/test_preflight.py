@@ -10,11 +10,14 @@ import pytest
 
 from federation.api import training
 from federation.api.training import read_status
+from federation.system import forkserver
 from hanse.display import failure_report
 from hanse.installed import bundled
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import missing_files, preflight, scenario
 from tests.process import federations
+
+pytestmark = pytest.mark.usefixtures("forks")
 
 Usage = namedtuple("Usage", "total used free")
 
@@ -26,7 +29,9 @@ def plan(tmp_path: Path) -> scenario.Scenario:
 
 
 def check(plan: scenario.Scenario, port: int = 0) -> None:
-    preflight.check(plan, results=plan.directory.parent / "results", port=port)
+    preflight.check(
+        plan, results=plan.directory.parent / "results", port=port, fork_server=forkserver.given()
+    )
 
 
 def test_nothing_wrong(plan: scenario.Scenario) -> None:

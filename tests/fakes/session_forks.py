@@ -1,0 +1,37 @@
+"""Starts the fork server of a test session."""
+
+import contextlib
+import signal
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from federation.system import forkserver, library_settings, open_files
+from hanse.simulation.local import fork_servers
+
+ROOT = Path(__file__).resolve().parents[2]
+MODULES = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY, "tests.process.preload")
+
+
+@contextlib.contextmanager
+def allow_interrupts() -> Iterator[None]:
+    """A shell's background job ignores Ctrl-C, and nohup a closed terminal. The tests' processes must not.
+
+    A new program inherits an ignored signal, but no handler.
+    """
+    handlers = {signal.SIGINT: signal.default_int_handler, signal.SIGHUP: lambda *_: None}
+    ignored = [number for number in handlers if signal.getsignal(number) is signal.SIG_IGN]
+    for number in ignored:
+        signal.signal(number, handlers[number])
+    yield
+    for number in ignored:
+        signal.signal(number, signal.SIG_IGN)
+
+
+@contextlib.contextmanager
+def run_server() -> Iterator[str]:
+    """Yield the server's address."""
+    variables = fork_servers.environment() | {library_settings.OPENMP: "1", "PYTHONPATH": str(ROOT)}
+    open_files.raise_limit()
+    with allow_interrupts(), forkserver.running(Path(tempfile.gettempdir()), MODULES, variables) as server:
+        yield server
