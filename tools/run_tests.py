@@ -121,6 +121,16 @@ def lane_of(marks: Collection[str]) -> str:
     return SLOW if "slow" in marks else TEST
 
 
+@functools.cache
+def list_local_directories() -> tuple[str, ...]:
+    """Return the directories whose tests need no cluster."""
+    return tuple(
+        str(directory.relative_to(ROOT))
+        for directory in sorted((ROOT / "tests").iterdir())
+        if directory.name != "cluster" and any(directory.rglob("test_*.py"))
+    )
+
+
 def plan(
     findings: Findings, lanes: Collection[str] = LANES, *, everything: bool = False, clusters: str = ""
 ) -> Plan:
@@ -133,13 +143,7 @@ def plan(
     def chosen(markers: str) -> tuple[str, str]:
         return "-m", markers if everything else f"({markers}) and not full and not torch"
 
-    places = tuple(
-        sorted(
-            str(directory.relative_to(ROOT))
-            for directory in (ROOT / "tests").iterdir()
-            if directory.name != "cluster" and any(directory.rglob("test_*.py"))
-        )
-    )
+    places = list_local_directories()
     left_out = []
     local = ["not (slow or conformance or machine)"] if TEST in lanes else []
     if SLOW in lanes:
@@ -153,7 +157,8 @@ def plan(
     # One call for these lanes, because each call takes half a minute to load the tests.
     markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
     # A worker waits for a sixth of its time. One more uses that time, also after the other parts have ended.
-    workers = ("-n", str(CORES + 1), *AT_ONCE)
+    # It must load all tests too, which is not worth its CPU time for the quick lane alone.
+    workers = ("-n", str(CORES if set(lanes) == {TEST} else CORES + 1), *AT_ONCE)
     local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *workers, IN_ORDER)),) if local else ()
     if KUBERNETES not in lanes:
         return Plan(local_parts, left_out=tuple(left_out))

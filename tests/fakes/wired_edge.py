@@ -275,8 +275,8 @@ async def edge(
 ) -> AsyncIterator[WiredEdge]:
     """Give an edge whose owner allows everything on the dataset `heart`."""
     monkeypatch.delenv("KUBERNETES_SERVICE_HOST", raising=False)
-    monkeypatch.setattr(backends, "POLL_SECONDS", 0.05)
-    monkeypatch.setattr(budget_backup, "POLL_SECONDS", 0.05)
+    monkeypatch.setattr(backends, "POLL_SECONDS", 0.1)
+    monkeypatch.setattr(budget_backup, "POLL_SECONDS", 0.1)
     monkeypatch.setattr(lifecycle, "FIRST_BACKOFF_SECONDS", 0.01)
     monkeypatch.setattr(client_supervisor, "CLOSED_SECONDS", 0.01)
     async with (

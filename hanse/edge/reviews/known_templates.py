@@ -111,8 +111,13 @@ def _distance(match: Match) -> int:
 def _list_versions() -> Iterator[tuple[str, str, Mapping[str, str]]]:
     """Yield the name, the release and the hashes of the modules of each template."""
     yield from ((name, "", _hash_modules(files)) for name, files in _templates().items())
-    for release, templates in tomllib.loads((_SOURCES / "earlier.toml").read_text("utf-8")).items():
+    for release, templates in _read_earlier_hashes().items():
         yield from ((name, release, modules) for name, modules in templates.items())
+
+
+@functools.cache
+def _read_earlier_hashes() -> Mapping[str, Mapping[str, Mapping[str, str]]]:
+    return tomllib.loads((_SOURCES / "earlier.toml").read_text("utf-8"))
 
 
 def _hash_modules(files: Mapping[str, bytes]) -> dict[str, str]:
