@@ -1,4 +1,4 @@
-"""Run the tests in parts that share the processors, and say in one line each what was left out and why.
+"""Run the tests in parts that share the CPUs, and say in one line each what was left out and why.
 
 A lane is a target of make: `test` and `test-slow` need only Python, `test-conformance` compares Hanse with
 other libraries, `test-machine` needs root, and `test-kubernetes` has real API servers and clusters.

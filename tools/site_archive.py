@@ -23,7 +23,7 @@ from hanse.installed import bundled
 from hanse.machine import service
 
 PYTHON_LOCK = bundled.REQUIREMENTS / "site-python.json"
-"""For each processor: the SHA-256 of each package, by NAME=VERSION=BUILD."""
+"""For each architecture: the SHA-256 of each package, by NAME=VERSION=BUILD."""
 
 _SCRIPT = Path(__file__).with_name("site_archive.sh")
 _PLATFORMS = {"x86_64": "linux-64", "aarch64": "linux-aarch64"}
@@ -36,7 +36,7 @@ class NotBuilt(Exception):
 
 
 def build(directory: Path) -> Path:
-    """Write the archive for this machine's processor, and return it. Raises: NotBuilt, WheelsMissing."""
+    """Write the archive for this machine's architecture, and return it. Raises: NotBuilt, WheelsMissing."""
     processor, number = platform.machine(), contents.IMAGE_PYTHON
     digest = hashlib.sha256(service.environment().name.encode() + PYTHON_LOCK.read_bytes())
     installed = service.ENVIRONMENTS / f"{VERSION}-{digest.hexdigest()[:8]}"

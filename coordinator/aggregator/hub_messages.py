@@ -106,9 +106,9 @@ KEPT_ROUND_SECONDS = 100
 def fold(before: Progress, report: Progress) -> Progress:
     """Return the state after a report.
 
-    Law: metrics of the same round and phase replace each other, so a report that is sent twice counts once.
-    Rounds that are shorter than the time between two reports count with their mean. If an app counts its
-    rounds again from an earlier one, the metrics of later rounds are dropped.
+    Invariant: metrics of the same round and phase replace each other, so a report that is sent twice counts
+    once. Rounds that are shorter than the time between two reports count with their mean. If an app counts
+    its rounds again from an earlier one, the metrics of later rounds are dropped.
     """
     seconds = before.round_seconds
     passed = report.round - before.round

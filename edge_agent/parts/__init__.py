@@ -1,8 +1,8 @@
 """Divides a private dataset into parts, one for each copy of an app: `python -m edge_agent.parts`.
 
-Law: of two datasets that differ in one person and can both be divided, all parts but one are equal. So what
-goes to all parts is read from a table's header alone, and where a row goes from that row alone. Looking at
-other rows may lead to a refusal, and never to another result.
+Invariant: of two datasets that differ in one person and can both be divided, all parts but one are equal. So
+what goes to all parts is read from a table's header alone, and where a row goes from that row alone. Looking
+at other rows may lead to a refusal, and never to another result.
 
 - `partitioning`: divides a directory. Start reading here.
 - `division_files`: the agent's request, and the summary that it gets back.

@@ -30,7 +30,7 @@ class Summary:
     """Describes the packages of a lock.
 
     names: of the packages, normalised and sorted.
-    size: the bytes of the wheels and files for one processor, the one that needs most.
+    size: the bytes of the wheels and files for one architecture, the one that needs most.
     without_variants: the summary of the lock's first variant, which is all that older agents read.
     """
 

@@ -37,7 +37,7 @@ def with_defaults(schema: Schema, value: Any) -> Any:
 
     A nullable field keeps its null, as in an API server. `violations` then reports it.
 
-    Law: idempotent. Given fields never change, except that 3.0 becomes 3 where an integer is required.
+    Invariant: idempotent. Given fields never change, except that 3.0 becomes 3 where an integer is required.
     """
     if schema.get("type") == "object" and isinstance(value, Mapping):
         properties = schema.get("properties", {})

@@ -261,7 +261,7 @@ class EdgeClusterStatus(StatusModel):
 
     @property
     def processor(self) -> str:
-        """The processor of the cluster's clients; empty if its agent cannot install packages."""
+        """The architecture of the cluster's clients; empty if its agent cannot install packages."""
         return (self.agent.processor or "") if self.agent else ""
 
     @property

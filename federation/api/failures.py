@@ -161,7 +161,7 @@ def message(error: str, traceback: Sequence[str] = ()) -> str:
     """Return the message of a cluster whose app has failed.
 
     error: the reason of its reply, which may have Flower's form `<class 'KeyError'>:<''age''>`.
-    Law: the lines of a message give the same message again.
+    Invariant: the lines of a message give the same message again.
     """
     error = _ERROR_CODE.sub("", " ".join(error.split()))
     if flower_reason := _FLOWER_REASON.fullmatch(error):

@@ -94,9 +94,9 @@ def digest(data: bytes) -> str:
 def pack(directory: pathlib.Path) -> Bundle:
     """Pack the files of a Flower app's directory into one archive. The directory is not changed.
 
-    Law: equal files (names and bytes) give equal archives, independent of dates, modes, order on disk, and
-    machine.
-    Law: `read` returns what was packed.
+    Invariant: equal files (names and bytes) give equal archives, independent of dates, modes, order on disk,
+    and machine.
+    Invariant: `read` returns what was packed.
     Units: all files together have at most `MAXIMUM_BUNDLE_BYTES`.
 
     Raises: NoAppDirectory; NoProject; InvalidProject (also if fab-include or fab-exclude match nothing or

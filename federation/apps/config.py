@@ -195,7 +195,7 @@ def flatten(nested: Mapping[str, Any], parent: str = "") -> RunConfig:
     """Join the keys of nested tables with dots: `{"a": {"b": 1}}` becomes `{"a.b": 1}`. Empty tables
     disappear.
 
-    Law: a flat config does not change.
+    Invariant: a flat config does not change.
 
     Raises: InvalidProject for a value that is not a boolean, integer, float, string or table of those.
     """
@@ -220,7 +220,7 @@ def merge(defaults: Mapping[str, Any], overrides: Mapping[str, Any]) -> RunConfi
     An override keeps its own type (an integer given for a float stays an integer), but it must be of the same
     kind as the default: boolean, number or string.
 
-    Law: merge(d, {}) == flatten(d). Keys and their order are those of the defaults.
+    Invariant: merge(d, {}) == flatten(d). Keys and their order are those of the defaults.
 
     Raises: UnknownKey with the most similar key, MismatchedType, InvalidProject as in `flatten`.
     """

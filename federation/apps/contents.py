@@ -1,4 +1,4 @@
-"""Chooses what one machine needs of an app's lock: the wheels for its Python and processor, and all files.
+"""Chooses what one machine needs of an app's lock: the wheels for its Python and architecture, and all files.
 
 contents = choose(lock, Target.here(), installed())
 """
@@ -144,7 +144,7 @@ def choose(
 def blobs_for(
     lock: locks.Lock, machines: Iterable[str], pythons: Sequence[str] = (), gpus: Iterable[bool] = (False,)
 ) -> tuple[locks.Blob, ...]:
-    """Return the files of a lock, and its wheels for these processors, whatever an image already has.
+    """Return the files of a lock, and its wheels for these architectures, whatever an image already has.
 
     pythons: by default the lock's first. gpus: whether the machines have a GPU; both values for both kinds.
     """

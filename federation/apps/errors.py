@@ -64,7 +64,7 @@ class InvalidLock(AppError):
 
 
 class UnfitLock(AppError):
-    """The app's lock has no wheels for this Python or processor."""
+    """The app's lock has no wheels for this Python or architecture."""
 
 
 class InvalidBlob(AppError):

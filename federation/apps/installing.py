@@ -3,7 +3,7 @@
 No code of a package runs. Each blob's size and hash are checked before it is unpacked. `environment`
 describes the result.
 
-Each wheel is unpacked and compiled in a directory of its own as soon as it has arrived, on all processors.
+Each wheel is unpacked and compiled in a directory of its own as soon as it has arrived, on all CPUs.
 The directories are then joined in the lock's order, so the result does not depend on which was faster.
 What a neighbouring environment has already is linked from there: see `shared_parts`.
 """

@@ -32,7 +32,7 @@ from federation.apps import bundle, config, errors, hidden_code
 FILE = bundle.LOCK_FILE
 FORMAT = 1
 MACHINES = ("x86_64", "aarch64")
-"""The processors of Hanse's images, as `platform.machine()` names them on Linux."""
+"""The architectures of Hanse's images, as `platform.machine()` names them on Linux."""
 
 MAXIMUM_LOCK_BYTES = 512 * 1024
 MAXIMUM_PACKAGES = 500
@@ -72,7 +72,7 @@ class Blob:
 class Package:
     """Describes one version of a package, with its wheels.
 
-    machines: the processors on which the app needs this version.
+    machines: the architectures on which the app needs this version.
     """
 
     name: str
@@ -184,7 +184,7 @@ class Lock:
 
     @property
     def versions(self) -> dict[str, str]:
-        """The first variant's versions by name, as `1.0, 1.1` if the processors have different ones."""
+        """The first variant's versions by name, as `1.0, 1.1` if the architectures have different ones."""
         names = sorted({package.name for package in self.packages})
         return {name: ", ".join(p.version for p in self.packages if p.name == name) for name in names}
 
@@ -239,7 +239,7 @@ def parse(data: bytes) -> Lock | None:
 
 
 def dump(lock: Lock) -> bytes:
-    """Return the bytes of a `pylock.toml`. Law: equal locks give equal bytes, which `parse` reads."""
+    """Return the bytes of a `pylock.toml`. Invariant: equal locks give equal bytes, which `parse` reads."""
     of_hanse: dict[str, Any] = {"format": FORMAT, "inputs": lock.inputs}
     if lock.files:
         of_hanse["files"] = [_file_table(file) for file in lock.files]

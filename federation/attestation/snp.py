@@ -86,7 +86,7 @@ _UNREADABLE = (
 )
 
 Roots = Mapping[str, x509.Certificate]
-"""By family of processors, the certificate that signs those of its chips."""
+"""By CPU family, the certificate that signs those of its chips."""
 
 
 class NotAttested(Exception):

@@ -1,7 +1,7 @@
 """Averages updates as Flower's strategies do, with the memory of a few blocks instead of two models.
 
 Flower's function reads every update as a whole, and holds the average twice: as numpy arrays, and serialised.
-Here each array is averaged in blocks that stay in the processor's cache. A large average is written to a file
+Here each array is averaged in blocks that stay in the CPU's cache. A large average is written to a file
 as it is made. Flower adds the same numbers in the same order, so the result has the same bytes.
 """
 
@@ -31,7 +31,7 @@ BLOCK_BYTES: Final = 1024 * 1024
 """A block of one update, one of the average and one of their product fit into a core's cache together."""
 
 THREADS: Final = 4
-"""The most threads that average a large model, each one array. More wait for memory, not for processors."""
+"""The most threads that average a large model, each one array. More wait for memory, not for the CPU."""
 
 _NAME: Final = "aggregate_arrayrecords"
 

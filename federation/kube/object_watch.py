@@ -37,8 +37,8 @@ async def follow(
 ) -> AsyncGenerator[stores.Change, None]:
     """Yield every object as ADDED, then LISTED, then changes for ever. After a gap, list again.
 
-    Law: the changes always add up to what the API server has. An object that was deleted during a gap is
-    yielded as DELETED with its last known state.
+    Invariant: the changes always add up to what the API server has. An object that was deleted during a gap
+    is yielded as DELETED with its last known state.
     cached: the objects that the caller has from an earlier call, which failed. They are updated.
 
     Raises: KubernetesError, after the client's own retries. Once it has listed, it outlasts any outage.

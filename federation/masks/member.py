@@ -1,6 +1,6 @@
 """A gate's side of the protocol. `Member.memory` must be on the disk before an answer leaves.
 
-Laws:
+Invariants:
 
 - A round is never entered twice, and only the newest round is answered.
 - In a round the gate masks one update for one View, and signs one list of arrivals.

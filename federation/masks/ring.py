@@ -26,7 +26,7 @@ Values = npt.NDArray[Any]
 Source = codec.Buffer | codec.ByteSource
 
 BLOCK = 2**15
-"""Elements. A block stays in the processor's cache while all masks are applied."""
+"""Elements. A block stays in the CPU's cache while all masks are applied."""
 
 WIDE_STEP = 2.0**-24
 NARROW_CHANGE = 64

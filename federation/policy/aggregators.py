@@ -24,7 +24,7 @@ _LINES = {
 class Demand:
     """An empty list accepts no aggregator. The gate's refusal then names the values that it saw.
 
-    minimum_tcb: by family of processors, the oldest accepted version of parts of the firmware.
+    minimum_tcb: by CPU family, the oldest accepted version of parts of the firmware.
     known_members: 1 if the owner believes the hub's list of members.
     is_required_by_rule: False if only the training asks for attestation.
     """

@@ -1,4 +1,4 @@
-"""Checks inside a pod or a sandbox that its NVIDIA GPUs work, so that no app uses processors instead.
+"""Checks inside a pod or a sandbox that its NVIDIA GPUs work, so that no app uses the CPU instead.
 
 A runtime that grants GPUs puts their number in `interface.GPUS_VARIABLE`. The check has its own process,
 because a process that has started CUDA cannot fork workers that use it. `hanse doctor` sends this file's text

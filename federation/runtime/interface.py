@@ -350,7 +350,7 @@ WorkloadEvent = Started | Waiting | Exited
 class Runtime(Protocol):
     """Runs workloads.
 
-    Laws:
+    Invariants:
     - Each `Started` is followed by exactly one `Exited` of that name before the next `Started` of it.
     - `Waiting` occurs only before `Started` or `Exited`.
     - The exception is a workload that its queue preempts. It has not exited: it is `Waiting` for quota, and

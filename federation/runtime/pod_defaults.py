@@ -199,7 +199,7 @@ def _fit(
 
 
 def _divided(name: str, limit: str, ratio: str) -> str | None:
-    """Return the smallest request for a limit: in thousandths of a processor, or in bytes."""
+    """Return the smallest request for a limit: in millicores, or in bytes."""
     with contextlib.suppress(ValueError, ArithmeticError):
         smallest = meta.quantity(limit) / meta.quantity(ratio)
         return f"{math.ceil(smallest * 1000)}m" if name == "cpu" else str(math.ceil(smallest))

@@ -604,7 +604,7 @@ def _environment(workload: interface.Workload) -> list[Object]:
         if name not in workload.environment
     ]
     if "cpu" in workload.resources.limits:
-        # Math libraries start one thread per processor of the node. With a lower CPU limit, these threads
+        # Math libraries start one thread per CPU of the node. With a lower CPU limit, these threads
         # block each other.
         limit = {"resource": "limits.cpu", "divisor": "1"}  # fractions of a CPU are rounded up
         variables += [

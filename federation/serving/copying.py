@@ -150,7 +150,7 @@ def receive(
 ) -> None:
     """Copy into a directory, and try again for WAIT_SECONDS. Raises: NoSource, NotCopied, OSError.
 
-    same_processor: the source has unpacked the packages for its own kind of processor.
+    same_processor: the source has unpacked the packages for its own architecture.
     """
     address, deadline = addresses.join(*source), time.monotonic() + WAIT_SECONDS
     _log.info("waiting for the model's source", address=address)

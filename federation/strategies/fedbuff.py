@@ -293,8 +293,8 @@ class FedBuff(FedAvg):
         """Apply the weighted mean of the updates to the model. Each update is the difference to the model
         that its client received.
 
-        Law: model + server_learning_rate * sum(weight(staleness) * update) / number of updates.
-        Law: the order of the replies does not matter.
+        Invariant: model + server_learning_rate * sum(weight(staleness) * update) / number of updates.
+        Invariant: the order of the replies does not matter.
         """
         valid, _ = self._check_and_log_replies(replies, is_train=True)
         if not valid:

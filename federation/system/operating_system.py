@@ -136,7 +136,7 @@ def unnamed_file(directory: Path) -> int:
 
 
 def cores() -> int:
-    """Return how many processors this process may use."""
+    """Return how many CPUs this process may use."""
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 

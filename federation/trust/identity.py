@@ -7,7 +7,7 @@ An identity is only a name. `authorisation` decides what it may do.
     aggregator    spiffe://TD/aggregator/NAMESPACE/NAME
     client        spiffe://TD/cluster/NAME/training/NAMESPACE/NAME/dataset/DATASET
 
-Law: `parse(identity.uri) == identity`, and `parse(uri).uri == uri` for each valid URI.
+Invariant: `parse(identity.uri) == identity`, and `parse(uri).uri == uri` for each valid URI.
 Source: SPIFFE ID and X.509-SVID specifications; names are DNS labels (RFC 1123) as in Kubernetes.
 """
 

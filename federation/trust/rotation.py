@@ -23,7 +23,7 @@ def renew_at(not_before: datetime, not_after: datetime, *, jitter: float) -> dat
     """Return when to renew. `jitter` 0 is at two thirds of the lifetime, 1 is a tenth of the lifetime
     earlier.
 
-    Law: not_before < renew_at < not_after.
+    Invariant: not_before < renew_at < not_after.
 
     Raises: ValueError if the lifetime is empty or the jitter is outside 0 to 1.
     """
@@ -42,7 +42,7 @@ def retry_at(now: datetime, not_after: datetime, *, failures: int, jitter: float
     at most a quarter of the remaining time, but at least a second. TLS rejects an expired certificate, so
     then the edge has to join again.
 
-    Law: now < retry_at.
+    Invariant: now < retry_at.
     """
     _check_jitter(jitter)
     if failures < 1:

@@ -9,7 +9,7 @@ imported before it. If that did not happen, the server's interceptor still denie
 TLS, and processes call `require()` when they start.
 
 GRPC_ENABLE_FORK_SUPPORT is read at the same time and is also set here. gRPC's fork handlers abort a child
-process if another thread is running, and apps do fork, to load data or to compute on all processors. Such
+process if another thread is running, and apps do fork, to load data or to compute on all CPUs. Such
 children do not use gRPC and need no handlers.
 
 So is GRPC_VERBOSITY, unless the user has set it. Without it, gRPC writes a line to standard error for each

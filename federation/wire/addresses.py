@@ -2,7 +2,7 @@
 
 All programs use this format. This module resolves no names.
 
-Law: `split(join(host, port)) == (host, port)`.
+Invariant: `split(join(host, port)) == (host, port)`.
 """
 
 from __future__ import annotations

@@ -200,7 +200,7 @@ class OutgoingMessage:
         A chunk within one array is a view, not a copy. Small arrays are combined in one chunk. Array bytes
         are read when their chunk is needed.
 
-        Law: the chunks from any offset, joined, are the rest of the whole stream.
+        Invariant: the chunks from any offset, joined, are the rest of the whole stream.
 
         Raises: ValueError if `offset` is outside the stream or `chunk_bytes` is not above zero.
         """
@@ -261,11 +261,11 @@ class _State(enum.Enum):
 class MessageDecoder:
     """Decodes the bytes of one message into events.
 
-    Law: the result does not depend on how the bytes are split.
-    Law: a changed byte raises a WireError, in `feed` or at the latest in `close`, and never gives a
+    Invariant: the result does not depend on how the bytes are split.
+    Invariant: a changed byte raises a WireError, in `feed` or at the latest in `close`, and never gives a
     MessageReceived.
-    Law: memory is allocated for a header's content only after the limits were checked. The decoder stores no
-    array bytes.
+    Invariant: memory is allocated for a header's content only after the limits were checked. The decoder
+    stores no array bytes.
     """
 
     def __init__(

@@ -139,7 +139,7 @@ def _compress_planes(change: npt.NDArray[Any]) -> bytes:
 def decode(encoded: codec.Buffer, length: int, base_of: Callable[[bytes], Source | None]) -> codec.Buffer:
     """Return the block of `length` bytes. The array's digest verifies it later.
 
-    Law: whatever `encoded` claims, this needs a few times CHUNK_BYTES of memory.
+    Invariant: whatever `encoded` claims, this needs a few times CHUNK_BYTES of memory.
 
     Raises: codec.WireError.
     """

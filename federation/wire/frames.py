@@ -47,7 +47,7 @@ Outgoing: TypeAlias = Chunk | pb.ClientFrame | pb.AggregatorFrame
 def serialise(together: Outgoing | Sequence[Outgoing]) -> bytes:
     """Return a serialised message with these frames.
 
-    Law: the bytes are the same as protobuf's for ClientFrames or AggregatorFrames.
+    Invariant: the bytes are the same as protobuf's for ClientFrames or AggregatorFrames.
     """
     return b"".join(_serialised_parts(together if isinstance(together, Sequence) else (together,)))
 
@@ -123,7 +123,7 @@ def _chunk_frame(chunk: Chunk) -> tuple[codec.Buffer, ...]:
 def _read_chunk(frame: memoryview) -> Chunk | None:
     """Return the chunk in a frame with the format of _chunk_frame; None if protobuf has to parse it.
 
-    Law: the result never differs from protobuf's.
+    Invariant: the result never differs from protobuf's.
     """
     if bytes(frame[:1]) != b"\x1a":
         return None

@@ -85,9 +85,9 @@ def another_prefix(prefix: str, word: str) -> str:
 class Outbox:
     """The messages for one receiver.
 
-    Law: each message is sent on each new connection, in the order of `put`, until it is confirmed.
-    Law: a receiver that resumes does not get messages again that it has confirmed, or that come before the
-    message that it is receiving.
+    Invariant: each message is sent on each new connection, in the order of `put`, until it is confirmed.
+    Invariant: a receiver that resumes does not get messages again that it has confirmed, or that come before
+    the message that it is receiving.
     """
 
     def __init__(
@@ -309,8 +309,8 @@ class Outbox:
 class FrameQueue(Generic[_Frame]):
     """The outgoing frames of one session, with as few gRPC messages as possible. Its owner calls `due`.
 
-    Law: each frame is sent once. Frames of each kind are sent in their order, and a chunk is the last frame
-    of its message.
+    Invariant: each frame is sent once. Frames of each kind are sent in their order, and a chunk is the last
+    frame of its message.
     """
 
     def __init__(self, box: Outbox, begin: Callable[[pb.TransferBegin], _Frame]) -> None:

@@ -6,8 +6,8 @@ how far a reply has arrived (`Arrivals`), and the client sends only a little ahe
 BBR, the limit is a multiple of the highest recent speed and the shortest round trip. Small windows for all
 gave only 8 of 50 Mbit/s at 120 ms. A client of 0.2.0 does not pace, and can fill its window of 1.5 MiB.
 
-Law: a sender that waits gets a report. Both sides count from the begin of a transfer, and the sender waits
-only while more bytes are under way than the receiver leaves unreported.
+Invariant: a sender that waits gets a report. Both sides count from the begin of a transfer, and the sender
+waits only while more bytes are under way than the receiver leaves unreported.
 
 Reports share the line with a download, and wait behind its chunks. That would look like a slow line. So the
 sender does not wait while it receives chunks itself, as a client does that finishes an earlier round.

@@ -39,8 +39,8 @@ OURS: Final = Versions(OLDEST, NEWEST)
 def agree(theirs: VersionRange, ours: VersionRange = OURS) -> int | denials.Denial:
     """Return the newest version in both ranges, or a denial if there is none.
 
-    Law: agree(a, b) and agree(b, a) return the same version. An empty or unset range (newest below oldest, or
-    oldest 0) has no common version with any other.
+    Invariant: agree(a, b) and agree(b, a) return the same version. An empty or unset range (newest below
+    oldest, or oldest 0) has no common version with any other.
     """
     newest = min(theirs.newest, ours.newest)
     if theirs.oldest >= 1 and ours.oldest >= 1 and newest >= max(theirs.oldest, ours.oldest):

@@ -117,8 +117,8 @@ class _Partial:
 class Incoming:
     """The receiving side of one direction.
 
-    Law: the message does not depend on where connections were lost, if transfers resume at `position`.
-    Law: a repeated transfer only returns TransferRepeated.
+    Invariant: the message does not depend on where connections were lost, if transfers resume at `position`.
+    Invariant: a repeated transfer only returns TransferRepeated.
     After a WireError the transfer is discarded: `position` no longer contains it, so its sender restarts it.
     """
 
@@ -181,7 +181,7 @@ class Incoming:
 
         read_saved: returns the given number of stored bytes of an array, which are passed to its sink again.
 
-        Law: afterwards the state is as if only the connection had been lost, or there is no transfer.
+        Invariant: afterwards the state is as if only the connection had been lost, or there is no transfer.
 
         Raises: WireError if the stored part is invalid; any error of `read_saved`.
         """

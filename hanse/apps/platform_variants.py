@@ -1,4 +1,4 @@
-"""Chooses an app's wheels for each Python and processor of the images, with and without a GPU."""
+"""Chooses an app's wheels for each Python and architecture of the images, with and without a GPU."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ _Preferences = Sequence[Sequence[tuple[str, str]]]
 
 @dataclasses.dataclass
 class _Resolution:
-    """For one Python: the wheels of each processor that has all, and why the others have not."""
+    """For one Python: the wheels of each architecture that has all, and why the others have not."""
 
     source: resolver.Resolver
     chosen: dict[str, list[resolver.Wheel]] = dataclasses.field(default_factory=dict)
@@ -45,7 +45,7 @@ def resolve(session: Session, source: resolver.Resolver, earlier: locks.Lock | N
     if not source.needs.requirements:
         return [locks.Variant(contents.IMAGE_PYTHON, locks.MACHINES, ())]
     resolutions = _for_each_python(session, source, earlier)
-    # A package with wheels for only one processor or Python is not pure Python, and is never built.
+    # A package with wheels for only one architecture or Python is not pure Python, and is never built.
     if not any(resolution.chosen for resolution in resolutions):
         resolutions = _with_built_packages(session, resolutions, earlier)
     usable = [resolution for resolution in resolutions if resolution.chosen]
@@ -98,7 +98,7 @@ def extend(session: Session, source: resolver.Resolver, earlier: locks.Lock) -> 
 def _select_new(
     variant: locks.Variant, needed: Mapping[str, Sequence[resolver.Wheel]]
 ) -> dict[str, list[resolver.Wheel]] | None:
-    """Return the needed wheels that a variant lacks, by processor; None if its own packages would change."""
+    """Return the wheels that a variant lacks, by architecture; None if its own packages would change."""
     names, new_wheels = {package.name for package in variant.packages}, {}
     for machine in variant.machines:
         if machine not in needed or any(cpu_builds.may_change(wheel.package) for wheel in needed[machine]):

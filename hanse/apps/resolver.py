@@ -138,7 +138,7 @@ class Resolver:
     ) -> list[Wheel]:
         """Return all wheels of the app's packages that may fit a machine.
 
-        machine: a processor of the images; None for this machine and its Python.
+        machine: an architecture of the images; None for this machine and its Python.
         preferred: versions to take if they satisfy everything. pinned: versions to take in any case.
         without: packages to ignore, with what only they need. also: further requirements.
         is_alone: ignore the app's dependencies.

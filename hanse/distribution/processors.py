@@ -1,4 +1,4 @@
-"""Names this machine's processor as images and official releases do."""
+"""Names this machine's architecture as images and official releases do."""
 
 from __future__ import annotations
 

@@ -51,7 +51,7 @@ async def upload(
     """Upload for each of the trainings, which have been applied. The blobs come from this machine's cache.
 
     apps: the directories of the trainings' apps by NAMESPACE/NAME, for blobs that the cache lacks.
-    all_processors: also the wheels for processors, Pythons and GPUs that the training does not need now.
+    all_processors: also the wheels for architectures, Pythons and GPUs that the training does not need now.
     with_older_agents: the trainings with an edge that reads only the first variant of a lock.
 
     Raises: Refused, Failed, KubernetesError.
@@ -65,7 +65,7 @@ async def upload(
             continue  # the status says what is wrong with the app
         if store := await _store_of(session.api, training, bundle.digest(app)):
             of_hub, *others = store.processors or lock.machines
-            # The aggregator starts when the wheels for its own processor are there, so these come last.
+            # The aggregator starts when the wheels for its own architecture are there, so these come last.
             machines = [
                 *(name for name in (lock.machines if all_processors else others) if name != of_hub),
                 of_hub,

@@ -1,4 +1,4 @@
-"""Notices a processor on which importing numpy ends the process without a word."""
+"""Notices a CPU on which importing numpy ends the process without a word."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ _FIRST_STRICT_NUMPY = (2, 4)
 
 
 def describe(cpu_info: str = "/proc/cpuinfo") -> str:
-    """Return the cause and the next step; empty if numpy can run. QEMU's default processor is too old."""
+    """Return the cause and the next step; empty if numpy can run. QEMU's default CPU is too old."""
     flags: list[str] = []
     with contextlib.suppress(OSError), open(cpu_info, encoding="ascii", errors="replace") as lines:  # noqa: PTH123
         flags = next((line.split() for line in lines if line.startswith("flags")), [])

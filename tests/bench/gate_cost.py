@@ -1,4 +1,4 @@
-"""The processor time and the memory of a gate that forwards models."""
+"""The CPU time and the memory of a gate that forwards models."""
 
 from __future__ import annotations
 

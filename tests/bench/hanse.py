@@ -48,7 +48,7 @@ class Run:
     peak_bytes: dict[str, int]
     """By process."""
     gate_seconds: float = 0.0
-    """The processor time of all gates, without their imports."""
+    """The CPU time of all gates, without their imports."""
     moved_bytes: int = 0
     """Through all gates, in both directions."""
 

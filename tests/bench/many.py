@@ -40,7 +40,7 @@ def rounds(
     number: int,
     on_round: Callable[[dict[str, float]], object] = lambda _: None,
 ) -> list[dict[str, float]]:
-    """Return for each round its seconds, the processor time of the aggregator's process, and its memory
+    """Return for each round its seconds, the CPU time of the aggregator's process, and its memory
     after it.
 
     on_round: called with each round when it has ended.

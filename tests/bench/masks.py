@@ -1,4 +1,4 @@
-"""`python -m tests.bench.masks`: the processor seconds that masks add to a gate's round, for 100 MB."""
+"""`python -m tests.bench.masks`: the CPU seconds that masks add to a gate's round, for 100 MB."""
 
 from __future__ import annotations
 

@@ -92,7 +92,7 @@ class Scientist:
 
     @contextlib.contextmanager
     def _phases(self, name: str) -> Iterator[Iterator[str]]:
-        """A watch takes less of the processors than repeated requests."""
+        """A watch takes less CPU time than repeated requests."""
         watch = ("get", "ft", "-n", NAMESPACE, "--watch", f"--field-selector=metadata.name={name}")
         command = [*self.clusters.lab.kubectl(HUB), *watch, "-o", r'jsonpath={.status.phase}{"\n"}']
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as kubectl:

@@ -1,4 +1,4 @@
-"""What one change costs a hub with many trainings and clusters: seconds of a processor until it is planned.
+"""What one change costs a hub with many trainings and clusters: CPU seconds until it is planned.
 
 The controller, its sessions' registries and the store are the hub's own. Nothing runs behind them: a runtime
 starts every aggregator at once, and the edges' and aggregators' words are put into the registries.

@@ -173,7 +173,7 @@ def slow_cluster() -> Iterator[Target]:
 
 
 def encode_and_decode() -> tuple[float, float]:
-    """Return the processor's seconds for each."""
+    """Return the CPU seconds for each."""
     model = fine_tuning.weights(100 * MB)
     request, reply = (
         messages.content_to_wire(fine_tuning.content(values)) for values in (model, fine_tuning.tuned(model))

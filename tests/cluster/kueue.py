@@ -48,7 +48,7 @@ def install(clusters: Clusters, directory: Path) -> None:
 
 
 def queue(name: str, namespace: str, quota: dict[str, int], **spec: Any) -> tuple[Manifest, Manifest]:
-    """Return a ClusterQueue and its LocalQueue. Processors and memory are plentiful."""
+    """Return a ClusterQueue and its LocalQueue. CPU and memory are plentiful."""
     amounts = {"cpu": 100, "memory": "100Gi", **quota}
     resources = [{"name": resource, "nominalQuota": amount} for resource, amount in amounts.items()]
     spec |= {

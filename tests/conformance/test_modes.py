@@ -16,7 +16,7 @@ from tests.conformance.table import cells, conflicts, flower, simulation
 pytestmark = [pytest.mark.conformance, pytest.mark.process, pytest.mark.slow]
 
 SAMPLE_CELLS = 14
-"""How many cells CI runs. Each takes about 3 s of processor time, with Flower's run."""
+"""How many cells CI runs. Each takes about 3 s of CPU time, with Flower's run."""
 
 _SAMPLE = random.Random(os.environ["HANSE_TEST_SEED"]).sample(
     [cell.name for cell in cells.CELLS], SAMPLE_CELLS

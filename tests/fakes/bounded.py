@@ -9,7 +9,7 @@ import subprocess
 import sys
 
 CPU_SECONDS = 120
-"""Of the processor, not of the clock, so that a busy machine changes nothing."""
+"""CPU time, not wall time, so that a busy machine changes nothing."""
 
 
 def run(module: str, *arguments: str) -> None:

@@ -1,6 +1,6 @@
 """A guest's files as a virtual machine that boots its own kernel, and reaches one address.
 
-QEMU emulates the processor, so `hanse` needs about a minute to start. Commands go through a serial port.
+QEMU emulates the CPU, so `hanse` needs about a minute to start. Commands go through a serial port.
 """
 
 from __future__ import annotations

@@ -41,7 +41,7 @@ def fuzz(name: str, directory: pathlib.Path, seconds: int) -> bool:
     counts = re.findall(rb"number_of_executed_units: *(\d+)", (directory / "log").read_bytes())
     faults = sorted(path for path in directory.glob("fault-*") if not path.suffix)
     executions = int(counts[-1]) if counts else 0
-    print(f"{name}: {executions:,} executions in {busy_seconds:.0f} s of the processor, {len(faults)} faults")
+    print(f"{name}: {executions:,} executions in {busy_seconds:.0f} s of CPU time, {len(faults)} faults")
     for fault in faults:
         print(f"  make fuzz ARGS='{name} --repeat {fault}'")
     if ended.returncode:

@@ -21,7 +21,7 @@ import atheris
 from tests.fuzz import inputs, mutations
 
 SLOW_SECONDS = 2.0
-"""Of the processor, for one input. Instrumented code is about ten times slower than usual."""
+"""CPU time for one input. Instrumented code is about ten times slower than usual."""
 
 GROWTH_BYTES = 64 * 1024**2
 """By how much one input may raise the peak of the process's memory."""

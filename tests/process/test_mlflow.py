@@ -90,7 +90,7 @@ def load(arrays):
 
 @pytest.fixture(scope="module")
 def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
-    """One server for all tests: it needs 23 seconds of a processor to start."""
+    """One server for all tests: it needs 23 seconds of CPU time to start."""
     if not (PROGRAMS / "mlflow").exists():
         output = "MLflow is not installed: python3 tools/environment.py .venv-mlflow-server mlflow-server"
         pytest.fail(output) if os.environ.get("CI") else pytest.skip(output)

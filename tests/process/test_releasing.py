@@ -161,7 +161,7 @@ def registry(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
 
 @pytest.mark.full
 def test_a_pushed_release_has_both_processors_sboms_and_signatures(tmp_path: Path, registry: str) -> None:
-    """A small image stands for the one that the machine with the other processor builds."""
+    """A small image stands for the one that the machine with the other architecture builds."""
     dist, (built,) = tmp_path / "dist", images.build(["client"], print)
     own = built.image.architecture
     (second_architecture,) = {"amd64", "arm64"} - {own}

@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 
 def without_decimals(lines: list[str]) -> list[str]:
-    """Metrics depend on the processor and on the libraries' versions."""
+    """Metrics depend on the CPU and on the libraries' versions."""
     return [re.sub(r"\d\.\d{3}", "N", line) for line in lines]
 
 

@@ -19,7 +19,7 @@ pass it. It cannot overlap with `federation`, whose lab has the same name.
 WITHOUT_DIST = (CI, DIST, MODES)
 """These parts use no file of `make dist`."""
 PARTS_AT_ONCE = 3
-"""A lab often waits, but its clusters use the processor even then. So more parts at once take longer."""
+"""A lab often waits, but its clusters use the CPU even then. So more parts at once take longer."""
 NAMES = tuple(name for stage in STAGES for name in stage)
 TIMEOUT_SECONDS = 3600
 """The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""

@@ -97,7 +97,7 @@ class Check:
     def _call(self, command: Sequence[str], variables: Mapping[str, str], log_path: Path) -> int:
         """Run a command in its own session, and return its exit status.
 
-        Linux shares the processor among sessions. In one session, all parts together would get as much as
+        Linux shares the CPU among sessions. In one session, all parts together would get as much as
         one process of a simulation.
         """
         with log_path.open("a") as log:

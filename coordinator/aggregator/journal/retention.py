@@ -67,8 +67,8 @@ def replaced_numbers(
     numbered_entries: the entries up to there, with their numbers.
     late_messages: messages whose replies are kept.
 
-    Law: without these entries, a replay gives the same answers to the calls before `snapshot.after` and after
-    `snapshot.until`.
+    Invariant: without these entries, a replay gives the same answers to the calls before `snapshot.after` and
+    after `snapshot.until`.
     """
     replaced: set[int] = set()
     batches: set[str] = set()

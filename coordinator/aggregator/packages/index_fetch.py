@@ -57,7 +57,7 @@ def fetch(order: FetchRequest) -> None:
     """Download the wheels that the store lacks. Raises: Incomplete."""
     store, lock = package_store.Store(order.store), locks.parse(order.lock.read_bytes())
     assert lock is not None  # the coordinator has read it
-    # The aggregator starts when the wheels for its own processor are there, so these come last.
+    # The aggregator starts when the wheels for its own architecture are there, so these come last.
     machines = [*(name for name in order.processors if name != platform.machine()), platform.machine()]
     blobs, files = contents.blobs_for(lock, machines, order.pythons, order.gpus), lock.data_blobs
     wheels = [blob for blob in blobs if blob not in files]

@@ -41,7 +41,7 @@ def for_aggregator(
     Raises: UnfitLock, InvalidBlob, OSError.
     """
     needed = contents.choose(lock, image.target, image.packages, has_gpu=has_gpu)
-    # Edges may lack what this image has. Wheels for other processors are uploaded before these.
+    # Edges may lack what this image has. Wheels for other architectures are uploaded before these.
     awaited = locks.distinct([*needed.blobs, *contents.blobs_for(lock, [image.machine], [image.python])])
     _await_upload(store, lock, awaited, upload_seconds)
     if config_file is None or store.environment(needed.key) is not None:

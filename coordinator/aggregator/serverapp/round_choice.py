@@ -47,8 +47,8 @@ class _Open:
 class RoundChoice:
     """Compares the rounds of one training.
 
-    Law: the choice depends only on the models and metrics, in the order of the rounds. So an app that runs
-    again after a crash gets the same one.
+    Invariant: the choice depends only on the models and metrics, in the order of the rounds. So an app that
+    runs again after a crash gets the same one.
     """
 
     def __init__(self, output: training.ModelOutput) -> None:

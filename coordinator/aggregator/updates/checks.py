@@ -231,9 +231,9 @@ def check_values(
         needed; they count as zero. Pass the arrays in the order of the sent message, so that the norm is
         bit-identical.
 
-    Law: floating arrays contain only finite values. The L2 norm, in float64, of received - sent over all
-    arrays that were sent or returned as floats is at most limits.maximum_norm. Other integers, booleans and
-    opaque bytes are not checked.
+    Invariant: floating arrays contain only finite values. The L2 norm, in float64, of received - sent over
+    all arrays that were sent or returned as floats is at most limits.maximum_norm. Other integers, booleans
+    and opaque bytes are not checked.
     """
     squares: list[float] = []
     for name, values in arrays:

@@ -16,8 +16,8 @@ each certificate of the phase Signing carries it. B has A's name, so the bridge 
 count against A's path length of zero. A successor with another name has no bridge, and Published then waits
 for all holders.
 
-Law: outside Replacing, a certificate of one phase and the bundle of another verify each other, unless the hub
-has stopped waiting for the holder of the earlier one.
+Invariant: outside Replacing, a certificate of one phase and the bundle of another verify each other, unless
+the hub has stopped waiting for the holder of the earlier one.
 
 Source: SPIRE's CA manager (prepare, activate, prune); RFC 4210 section 4.4 ("NewWithOld"); RFC 5280 section
 6.1.4 (self-issued certificates).

@@ -9,7 +9,7 @@
 The first line keeps the old CA until it is retired. Every holder trusts that CA, and it verifies the
 successor's certificates through the bridge. So a hub of 0.2.0 finds a CA that works in each phase.
 
-Law: `read(written(secret, keyring)).keyring == keyring`, for times in whole seconds.
+Invariant: `read(written(secret, keyring)).keyring == keyring`, for times in whole seconds.
 """
 
 from __future__ import annotations

@@ -10,7 +10,7 @@ that is not the cluster's loses only its right to a certificate after a leak.
 
 Releases up to 0.2.0 replace the whole record, so no field outlives the certificate that it describes.
 
-Law: only a token, or a caller with one of the cluster's keys, changes these keys.
+Invariant: only a token, or a caller with one of the cluster's keys, changes these keys.
 """
 
 from __future__ import annotations

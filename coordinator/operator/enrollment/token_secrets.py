@@ -9,7 +9,7 @@ that the hub finds it without a list.
     data: {token-id, token-secret-sha256, expires-at, cluster, approves,
            used-by, used-at, used-key-sha256, certified}
 
-Law: `record_of(secret_of(record, namespace)) == record`, for times in whole seconds.
+Invariant: `record_of(secret_of(record, namespace)) == record`, for times in whole seconds.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Stores join tokens as Secrets in the hub's namespace, for any number of coordinator replicas.
 
-Law: if a token is redeemed any number of times, in any number of processes, all successful attempts have
-the same cluster and the same key, unless the token is released in between. `certify` succeeds for only
+Invariant: if a token is redeemed any number of times, in any number of processes, all successful attempts
+have the same cluster and the same key, unless the token is released in between. `certify` succeeds for only
 one key, even if the token is released.
 """
 

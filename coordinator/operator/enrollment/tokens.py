@@ -12,9 +12,9 @@ other key the token counts as used.
     redeem, the cluster is stored, certify, the certificate is sent
     redeem, the join is denied, release
 
-Law: in any sequence of redemptions of one record, each based on the record returned before, all successful
-ones have the same cluster and the same key.
-Law: a certified record never changes, so at most one key gets certificates for a token.
+Invariant: in any sequence of redemptions of one record, each based on the record returned before, all
+successful ones have the same cluster and the same key.
+Invariant: a certified record never changes, so at most one key gets certificates for a token.
 """
 
 from __future__ import annotations

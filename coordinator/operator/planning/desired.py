@@ -106,7 +106,7 @@ class DesiredState:
 def plan(snap: snapshot.Snapshot) -> DesiredState:
     """Return the desired state of the training.
 
-    Law: planning again after the plan was applied, without other changes, gives the same plan.
+    Invariant: planning again after the plan was applied, without other changes, gives the same plan.
     """
     memberships = selection.select(snap)
     quorum = quorums.assess(snap, memberships)

@@ -138,8 +138,9 @@ class Changes:
 class EdgeQueues:
     """The queues of all clusters. Trainings are known by their uids.
 
-    Laws: after `admit`, no cluster has more holders than slots, and a training that is not running holds
-    either enough slots to start or none. A training that may run starts after a bounded number of others.
+    Invariants: after `admit`, no cluster has more holders than slots, and a training that is not running
+    holds either enough slots to start or none. A training that may run starts after a bounded number of
+    others.
     """
 
     def __init__(self) -> None:

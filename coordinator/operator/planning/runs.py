@@ -79,8 +79,8 @@ def surplus(trainings: Iterable[Mapping[str, Any]], history_limit: int | None) -
     """Return the finished trainings beyond `history_limit` in each namespace, oldest first. history_limit:
     None for no limit.
 
-    Law: trainings that are running or waiting are never included. After the returned ones are deleted, the
-    result is empty.
+    Invariant: trainings that are running or waiting are never included. After the returned ones are deleted,
+    the result is empty.
     """
     if history_limit is None:
         return ()

@@ -183,8 +183,8 @@ the cluster reports problems with its dataset itself.
 def select(snap: snapshot.Snapshot) -> tuple[Membership, ...]:
     """Return the state of each cluster, ordered by name.
 
-    Law: the result does not depend on the order of the clusters. A cluster with a slot keeps it while it
-    passes the checks, unless the cluster is lost and another one could take the slot.
+    Invariant: the result does not depend on the order of the clusters. A cluster with a slot keeps it while
+    it passes the checks, unless the cluster is lost and another one could take the slot.
     """
     before = snap.training.placed_before()
     # A cluster keeps its assignment while it is disconnected, its policy refuses or its dataset is missing,

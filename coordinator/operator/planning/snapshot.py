@@ -468,7 +468,7 @@ def has_older_agent(snap: Snapshot) -> bool:
 
 
 def package_store(snap: Snapshot) -> training_api.PackageStoreStatus | None:
-    """Return the app's store with all processors and Pythons that need wheels, the hub's first."""
+    """Return the app's store with all architectures and Pythons that need wheels, the hub's first."""
     app = snap.training.app
     if not isinstance(app, App) or (store := app.package_store) is None:
         return None

@@ -58,8 +58,8 @@ _FOUND_LATER = frozenset({Reason.APP_NOT_FOUND, Reason.STORAGE_FULL, Reason.FIRS
 def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
     """Return the status of the training, using only the snapshot and its plan.
 
-    Law: rendering again with the rendered status in the snapshot and a later ``now`` gives the same status,
-    until the plan's ``recheck_at``.
+    Invariant: rendering again with the rendered status in the snapshot and a later ``now`` gives the same
+    status, until the plan's ``recheck_at``.
     """
     training, before = snap.training, snap.training.status
     if runs.is_due(training) or retries.is_due(training):

@@ -39,7 +39,7 @@ class Record:
 def between(before: Status, now: Status) -> tuple[Record, ...]:
     """Return the Events for the change from one status to another: first clusters, then the training's phase.
 
-    Law: two equal statuses give no Events.
+    Invariant: two equal statuses give no Events.
     """
     entries_before = {entry.name: entry for entry in before.clusters}
     events = [

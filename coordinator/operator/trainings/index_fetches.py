@@ -2,8 +2,8 @@
 
 A Job in the training's namespace fetches them, with the hub's own image. So no byte passes through the
 coordinator, and no pod that runs an app can reach an index. The Job starts when the aggregator has found a
-wheel missing, or when a cluster has another processor than the hub. An init container would not do, because a
-NetworkPolicy covers the whole pod.
+wheel missing, or when a cluster has another architecture than the hub. An init container would not do,
+because a NetworkPolicy covers the whole pod.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ Reason = reasons.TrainingReason
 class _Fetch:
     """One training's fetches. message: the progress of the last one, or why it failed.
 
-    kinds: the processors, Pythons and GPUs beyond the hub's, for which the last one has fetched.
+    kinds: the architectures, Pythons and GPUs beyond the hub's, for which the last one has fetched.
     """
 
     namespace: str

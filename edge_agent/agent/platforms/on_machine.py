@@ -64,7 +64,7 @@ class _Machine:
             cgroup, self._limits_problem = cgroups.take_over(), ""
         except cgroups.NoCgroups as error:
             self._limits_problem = str(error)
-            _log.warning("trainings with limits for memory or processors are refused", error=str(error))
+            _log.warning("trainings with limits for memory or CPU are refused", error=str(error))
         scratch_bytes = int(meta.quantity(config.machine.scratch_size))
         self._settings = sandboxes.SandboxSettings(scratch_bytes, config.machine.most_processes, cgroup)
         self._backend = machine_backend.MachineBackend(config, self._settings)

@@ -107,7 +107,7 @@ def version_of(name: str) -> str:
 def choose(record: Record) -> Choice:
     """Return which model should answer now.
 
-    Law: choosing again after the choice was applied gives the same choice.
+    Invariant: choosing again after the choice was applied gives the same choice.
     """
     offered, rule = name_of(record.wanted), record.wanted.rule
     now = record.serves if record.serves in record.stored else ""

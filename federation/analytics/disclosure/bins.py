@@ -39,9 +39,10 @@ def cover(
     apart: how many of the first bins are outside of the order, such as `missing`. They stay alone if empty.
     members: as for `join`; None if each row is a person.
 
-    Law: a group has no rows or at least `minimum` persons, unless the column has fewer altogether.
-    Law: no count from 1 to minimum - 1 follows from the result, even for a reader who knows the rule.
-    Law: the bin of a lowest or highest value is only visible if it has at least `minimum` persons itself.
+    Invariant: a group has no rows or at least `minimum` persons, unless the column has fewer altogether.
+    Invariant: no count from 1 to minimum - 1 follows from the result, even for a reader who knows the rule.
+    Invariant: the bin of a lowest or highest value is only visible if it has at least `minimum` persons
+    itself.
     """
     if members is None:
         filled = {place: rows for place, rows in enumerate(counts) if rows}

@@ -83,7 +83,7 @@ class Persons:
     def count_in_intervals(self, places: Indices, size: int) -> Indices:
         """As `count_in_bins`, but a few late rows do not pull a full interval away from its time.
 
-        Law: if each row is a person, fewer rows than the minimum move past any one time.
+        Invariant: if each row is a person, fewer rows than the minimum move past any one time.
         """
         joined, counts = self.join_bins(places, size), np.zeros(size, np.intp)
         for mean in np.unique(joined[joined >= 0]):

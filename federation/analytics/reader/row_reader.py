@@ -21,7 +21,7 @@ CHUNK_ROWS: Final = 20_000
 MAXIMUM_TEXTS: Final = 400_000
 """How many different texts are held in memory, so that each is read as a number only once."""
 _CACHED_ROWS: Final = 200
-"""So many rows stay in the processor's cache while their columns are counted."""
+"""So many rows stay in the CPU's cache while their columns are counted."""
 _SUMS: Final = frozenset({"total", "totals", "grand total", "sum", "summe", "gesamt"})
 _MEANS: Final = frozenset({"average", "mean", "mittelwert", "durchschnitt"})
 _MAXIMUM_SUMMARY_ROWS: Final = 4

@@ -1,4 +1,4 @@
-"""Limits the memory, processors and processes of sandboxes, in a cgroup (version 2) that was delegated.
+"""Limits the memory, CPU and processes of sandboxes, in a cgroup (version 2) that was delegated.
 
 Source: https://systemd.io/CGROUP_DELEGATION/
 """

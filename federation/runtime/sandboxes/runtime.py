@@ -38,7 +38,7 @@ class SandboxSettings:
     """Holds the limits that all sandboxes of a machine share.
 
     scratch_bytes: the size of each of /tmp and /dev/shm. most_processes: threads count too.
-    cgroup: from `cgroups.take_over`. Without one, no workload with a limit for memory or processors starts.
+    cgroup: from `cgroups.take_over`. Without one, no workload with a limit for memory or CPU starts.
     """
 
     scratch_bytes: int = 2**30

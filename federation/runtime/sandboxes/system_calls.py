@@ -95,7 +95,7 @@ def _rules(has_file_locks: bool) -> Iterator[tuple[str, int, list[_Comparison]]]
 
 @functools.cache
 def compiled(*, has_file_locks: bool) -> bytes:
-    """Return the filter for this processor. A program for another one is killed. Raises: OSError."""
+    """Return the filter for this architecture. A program for another one is killed. Raises: OSError."""
     library = ctypes.CDLL(_LIBRARY)
     library.seccomp_init.restype = ctypes.c_void_p
     context = ctypes.c_void_p(library.seccomp_init(_ALLOW))

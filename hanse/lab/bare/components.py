@@ -63,7 +63,7 @@ _ETCD = "tcp:127.0.0.1:2379"
 _CONTROL_PLANE = ("etcd", "apiserver", "controller-manager", "scheduler")
 
 ONE_CORE = {"GOMAXPROCS": "1"}
-"""A control plane then wakes fewer threads, which saves a fifth of an idle cluster's processor time."""
+"""A control plane then wakes fewer threads, which saves a fifth of an idle cluster's CPU time."""
 
 
 def programs(

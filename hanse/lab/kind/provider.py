@@ -35,7 +35,7 @@ _ROOTLESS = (
     "with `kind create cluster` and use it as hub and edge"
 )
 _STARTS_AT_ONCE = max(2, (os.cpu_count() or 2) // 2)
-"""kubeadm gives up when the API server takes too long, and each start keeps a processor busy."""
+"""kubeadm gives up when the API server takes too long, and each start keeps a CPU busy."""
 
 
 def missing() -> str:

@@ -36,7 +36,7 @@ def test_the_doctor_finds_it_before_any_training(clusters: Clusters, edge: str) 
     assert finding["result"] == "warning" and "driver does not load" in finding["found"]
 
 
-@pytest.mark.promise("A client that cannot use its GPU says why, and does not train on processors")
+@pytest.mark.promise("A client that cannot use its GPU says why, and does not train on the CPU")
 @pytest.mark.parametrize(
     "rule",
     [{}, {"release": {"arrays": ["weights", "bias"], "maximumArrayBytes": 248}}],

@@ -1,4 +1,4 @@
-"""A torch app in pods with a limit of processors: it learns, with as many threads as the limit feeds.
+"""A torch app in pods with a CPU limit: it learns, with as many threads as the limit feeds.
 
 Both of its parts import torch, which the release's own images lack: client and aggregator run others. Those
 are large: the hub gets them, and one edge.

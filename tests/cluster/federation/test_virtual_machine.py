@@ -165,7 +165,7 @@ def test_it_joins_and_trains_beside_a_cluster(
     simulated = place / "kept" / "model.safetensors"
     assert trained.keys() == load_file(simulated).keys()
     for name, values in load_file(simulated).items():
-        # The emulated processor lacks AVX, so numpy adds in another order there.
+        # The emulated CPU lacks AVX, so numpy adds in another order there.
         np.testing.assert_allclose(trained[name], values, rtol=1e-5, atol=1e-7)
 
 

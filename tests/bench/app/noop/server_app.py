@@ -2,7 +2,7 @@
 
 After each round a line of JSON goes to `timings-file`: the round, when it began (unix seconds), how long it
 took from the first line of configure_train to the last of aggregate_evaluate, how much of that the app itself
-took, and what the aggregator's process has used of the processors and of memory.
+took, and what the aggregator's process has used of CPU and memory.
 """
 
 import json

@@ -31,7 +31,7 @@ anyone = st.one_of(
 
 @given(anyone)
 def test_parse_undoes_uri(identity: identities.Identity) -> None:
-    """Law: parse(identity.uri) == identity, within the bounds of a SPIFFE ID and of a host name."""
+    """Invariant: parse(identity.uri) == identity, within the bounds of a SPIFFE ID and of a host name."""
     assert identities.parse(identity.uri) == identity
     assert len(identity.uri) <= 2048
     if isinstance(identity, CoordinatorIdentity | AggregatorIdentity):
@@ -40,13 +40,13 @@ def test_parse_undoes_uri(identity: identities.Identity) -> None:
 
 @given(anyone, anyone)
 def test_different_identities_have_different_uris(one: identities.Identity, two: identities.Identity) -> None:
-    """Law: the URI says everything."""
+    """Invariant: the URI says everything."""
     assert (one == two) == (one.uri == two.uri)
 
 
 @given(st.text(max_size=80) | st.text("spifechulrtang:/.-0", max_size=60).map("spiffe://td/".__add__))
 def test_what_parses_is_what_was_written(text: str) -> None:
-    """Law: parse(uri).uri == uri; everything else is InvalidIdentity and nothing else."""
+    """Invariant: parse(uri).uri == uri; everything else is InvalidIdentity and nothing else."""
     try:
         parsed = identities.parse(text)
     except InvalidIdentity:

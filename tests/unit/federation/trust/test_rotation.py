@@ -24,14 +24,14 @@ def test_renewal_is_due_at_two_thirds() -> None:
 
 @given(lives, jitters)
 def test_renewal_lies_within_the_life(life: timedelta, jitter: float) -> None:
-    """Law: after half of the life and not after two thirds of it."""
+    """Invariant: after half of the life and not after two thirds of it."""
     at = rotation.renew_at(START, START + life, jitter=jitter)
     assert START + life / 2 < at <= START + life * (2 / 3)
 
 
 @given(lives, jitters)
 def test_retries_come_before_the_end(life: timedelta, jitter: float) -> None:
-    """Law: each retry is later than now, and at least four come before the certificate ends."""
+    """Invariant: each retry is later than now, and at least four come before the certificate ends."""
     end = START + life
     now, failures = rotation.renew_at(START, end, jitter=jitter), 0
     while True:

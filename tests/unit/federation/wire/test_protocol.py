@@ -37,7 +37,7 @@ def test_the_newest_common_version_is_chosen(theirs: Versions, ours: Versions, w
 
 @given(ranges, ranges)
 def test_both_sides_choose_the_same(one: Versions, two: Versions) -> None:
-    """Law: agree is symmetric, and its result is in both ranges."""
+    """Invariant: agree is symmetric, and its result is in both ranges."""
     forth, back = protocol.agree(one, two), protocol.agree(two, one)
     if isinstance(forth, int):
         assert forth == back

@@ -33,7 +33,7 @@ def test_drawing() -> None:
 
 @hypothesis.given(points=POINTS, width=st.integers(40, 200))
 def test_drawing_fits(points: list[tuple[int, float]], width: int) -> None:
-    """Law: for any values there are eight rows of equal width, and no line is wider than the terminal."""
+    """For any values there are eight rows of equal width, and no line is wider than the terminal."""
     lines = curve.terminal("loss", points, width).splitlines()
     rows = [line.partition("│")[2] for line in lines[1:9]]
 

@@ -1,4 +1,4 @@
-"""A processor that numpy does not support gets a sentence."""
+"""A CPU that numpy does not support gets a sentence."""
 
 from pathlib import Path
 

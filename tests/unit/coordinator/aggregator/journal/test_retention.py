@@ -74,7 +74,7 @@ def answers(past: replay.Replay, numbers: range) -> list[object]:
 
 @given(before=st.integers(0, 2), ended=st.integers(1, 4), later=st.integers(0, 3), twice=st.booleans())
 def test_law_what_is_asked_for_later_is_the_same(before: int, ended: int, later: int, twice: bool) -> None:
-    """Law: with a snapshot, the app gets the same rounds before the start and after the snapshot as without
+    """With a snapshot, the app gets the same rounds before the start and after the snapshot as without
     one. Message numbers continue.
     """
     all_entries = [entry for number in range(before + ended + later) for entry in a_round(number)]

@@ -812,7 +812,7 @@ def a_round(draw):
 @settings(max_examples=150, deadline=None)
 @given(a_round(), st.booleans())
 def test_order_of_arrival_decides_nothing(case, waits):
-    """Law: outcomes and lists are the same for every order of arrival; so is whether the training fails."""
+    """Outcomes and lists are the same for every order of arrival; so is whether the training fails."""
     replies, shuffled, quorum, kind = case
     results = []
     for order in (replies, shuffled):
@@ -829,7 +829,7 @@ def test_order_of_arrival_decides_nothing(case, waits):
 @settings(max_examples=150, deadline=None)
 @given(a_round(), st.data())
 def test_duplicates_and_foreign_replies_change_nothing(case, data):
-    """Law: a repeated, foreign or unknown reply is discarded and confirmed, and nothing else comes of it."""
+    """A repeated, foreign or unknown reply is discarded and confirmed, and nothing else comes of it."""
     replies, _, quorum, kind = case
     outcomes = []
     for noisy in (False, True):
@@ -881,7 +881,7 @@ FACTS = st.one_of(
 def test_every_message_has_one_outcome_and_every_reply_is_confirmed(
     script, late_replies, waits, over_provision, grace
 ):
-    """Law: each message and each batch ends exactly once, and each reply is confirmed exactly once."""
+    """Each message and each batch ends exactly once, and each reply is confirmed exactly once."""
     rules = dataclasses.replace(RULES, quorum=1, late_replies=late_replies)
     rules = dataclasses.replace(rules, over_provision_fraction=over_provision, grace_seconds=grace)
     machine = machine_of(4, rules)

@@ -202,7 +202,7 @@ def test_npy_header_agrees_with_the_claim(data, claim, want):
 @settings(max_examples=200, deadline=None)
 @given(st.binary(max_size=200), st.booleans())
 def test_no_prefix_raises(data, magic):
-    """Law: the check returns a value for any bytes, and raises no exception."""
+    """Invariant: the check returns a value for any bytes, and raises no exception."""
     prefix = b"\x93NUMPY\x01\x00" + data if magic else data
     assert reason_of(checks.check_npy_header(prefix, described("w", W))) is not None
 

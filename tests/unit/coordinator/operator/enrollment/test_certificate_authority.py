@@ -166,7 +166,7 @@ def test_bad_requests_are_denied(csr: bytes, detail: str) -> None:
 
 @given(st.integers(0, len(CSR) - 1), st.integers(1, 255))
 def test_a_changed_byte_never_changes_the_key_that_is_signed(position: int, change: int) -> None:
-    """Law: what a damaged request leads to is a denial or a certificate for the requester's own key."""
+    """Invariant: what a damaged request leads to is a denial or a certificate for the requester's own key."""
     damaged = bytearray(CSR)
     damaged[position] ^= change
     result = issue(bytes(damaged))

@@ -36,7 +36,7 @@ def reason(outcome: object) -> Reason | None:
 
 @given(entropies)
 def test_a_token_survives_being_written_down(entropy: bytes) -> None:
-    """Law: parse(token.text) == token."""
+    """Parse(token.text) == token."""
     token, record = make(entropy)
     assert tokens.parse(token.text) == token
     assert token.text.startswith(f"hanse_{record.token_id}.")
@@ -44,7 +44,7 @@ def test_a_token_survives_being_written_down(entropy: bytes) -> None:
 
 @given(st.text(max_size=80))
 def test_other_text_is_malformed(text: str) -> None:
-    """Law: what parses is written exactly as it parses; all else is TokenMalformed."""
+    """What parses is written exactly as it parses; all else is TokenMalformed."""
     parsed = tokens.parse(text)
     if isinstance(parsed, Denial):
         assert parsed.reason is Reason.TOKEN_MALFORMED
@@ -67,7 +67,7 @@ EDGES = [("zurich", KEY), ("zurich", OTHER_KEY), ("budapest", KEY), ("cleveland"
 @pytest.mark.promise("A join token admits one cluster with one key")
 @given(st.lists(st.tuples(st.sampled_from(EDGES), st.integers(0, 4000)), max_size=12))
 def test_a_token_is_good_for_one_cluster_with_one_key(attempts: list[tuple[tuple[str, str], int]]) -> None:
-    """Law: the first cluster that uses the token can use it again until the token expires. Other clusters
+    """The first cluster that uses the token can use it again until the token expires. Other clusters
     cannot.
     """
     token, record = make()
@@ -92,7 +92,7 @@ STEPS = st.sampled_from(["redeem", "certify", "give back"])
 
 @given(st.lists(st.tuples(st.sampled_from(EDGES), STEPS), max_size=24))
 def test_one_key_at_most_gets_certificates(steps: list[tuple[tuple[str, str], str]]) -> None:
-    """Law: this holds for any order of refusals and returns, and also for callers with an old record."""
+    """This holds for any order of refusals and returns, and also for callers with an old record."""
     token, record = make()
     records: dict[tuple[str, str], tokens.TokenRecord] = {}
     certified = set()
@@ -132,7 +132,7 @@ def test_a_use_that_names_no_key_is_nobodys() -> None:
 
 @given(entropies, entropies)
 def test_another_secret_redeems_nothing(mine: bytes, theirs: bytes) -> None:
-    """Law: a token redeems its own record only; the answer is that of an unknown token."""
+    """A token redeems its own record only; the answer is that of an unknown token."""
     token, _ = make(theirs)
     _, record = make(mine)
     outcome = redeem(record, token)

@@ -233,7 +233,7 @@ def hospitals() -> scenario.Scenario:
 
 @hypothesis.given(number=st.integers(1, 60))
 def test_names_of_copies_are_distinct(hospitals: scenario.Scenario, number: int) -> None:
-    """Law: any number of edges gives as many different names, each a valid cluster's name."""
+    """Invariant: any number of edges gives as many different names, each a valid cluster's name."""
     plan = scenario.with_edges(hospitals, number)
 
     assert len({edge.name for edge in plan.edges}) == number
