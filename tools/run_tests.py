@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 import concurrent.futures
 import functools
+import itertools
 import os
 import subprocess
 import sys
@@ -78,6 +79,8 @@ class Part:
 
     title: str
     arguments: tuple[str, ...]
+    paths: tuple[str, ...] = ()
+    """Directories or files with its tests, beside those that `arguments` name."""
 
 
 @dataclass(frozen=True)
@@ -159,12 +162,12 @@ def plan(
     # A worker waits for a sixth of its time. One more uses that time, also after the other parts have ended.
     # It must load all tests too, which is not worth its CPU time for the quick lane alone.
     workers = ("-n", str(CORES if set(lanes) == {TEST} else CORES + 1), *AT_ONCE)
-    local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *places, *workers, IN_ORDER)),) if local else ()
+    local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *workers, IN_ORDER), places),) if local else ()
     if KUBERNETES not in lanes:
         return Plan(local_parts, left_out=tuple(left_out))
 
     api_workers = ("-n", str(CORES), *AT_ONCE)
-    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *places, *api_workers))]
+    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *api_workers), places)]
     not_large = [f"--deselect={tests}" for tests in LARGE_TESTS.values()]
     on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large, *CLUSTER_TIMEOUT))]
     if everything:  # separate calls, so that each removes its clusters before the next starts
@@ -191,6 +194,21 @@ def select_part(whole: Plan, name: str) -> Plan:
     )
     make_programs = whole.make_programs and bool(on_api_servers or on_clusters)
     return Plan(local, on_api_servers, on_clusters, make_programs, whole.left_out)
+
+
+def narrow_to_files(part: Part) -> Part:
+    """Return the part with only those files that have its tests, so that its workers load no others.
+
+    This also compiles all tests once. In a new clone, each worker would do that at the same time.
+    If a file cannot be loaded, the part stays whole, and its run shows the error.
+    """
+    command = [sys.executable, "-m", "pytest", "--collect-only", "--verbosity=-1", *part.arguments]
+    listing = subprocess.run([*command, *part.paths], cwd=ROOT, capture_output=True, text=True)
+    if listing.returncode != 0:
+        return part
+    test_ids = itertools.takewhile(bool, listing.stdout.splitlines())  # an empty line precedes the summary
+    files = dict.fromkeys(test_id.partition("::")[0] for test_id in test_ids)
+    return replace(part, paths=tuple(files))
 
 
 def inspect_machine(minors: Sequence[str]) -> Findings:
@@ -231,6 +249,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
     if options.part:
         todo = select_part(todo, options.part)
+    if todo.on_api_servers:
+        print(f"Looking for the {API_SERVERS}", flush=True)
+        todo = replace(todo, on_api_servers=tuple(map(narrow_to_files, todo.on_api_servers)))
     results = run_plan(replace(todo, checks=tuple(options.checks)), further, minors)
     print("\n".join(result.line for result in results))
     failed = next((result.status for result in results if result.status), 0)
@@ -253,18 +274,18 @@ class Result:
     title: str
     status: int
     minutes: float
-    processor_minutes: float = 0.0
+    cpu_minutes: float = 0.0
 
     @property
     def line(self) -> str:
         """What is said of it at the end."""
-        took = f"{self.minutes:.1f} min, {self.processor_minutes:.1f} min of CPU time"
+        took = f"{self.minutes:.1f} min, {self.cpu_minutes:.1f} min of CPU time"
         return f"{'FAILED' if self.status else 'passed'}  {self.title}: {took}"
 
 
 def run(part: Part, further: Sequence[str], out: IO[str]) -> Result:
     result = run_command(
-        part.title, [sys.executable, "-m", "pytest", *ALWAYS, *part.arguments, *further], out
+        part.title, [sys.executable, "-m", "pytest", *ALWAYS, *part.arguments, *part.paths, *further], out
     )
     return replace(result, status=0) if result.status == NOTHING_SELECTED and further else result
 
@@ -282,8 +303,8 @@ def run_command(title: str, command: Sequence[str], out: IO[str]) -> Result:
     )
     _, ended, used = os.wait4(process.pid, 0)
     process.returncode = os.waitstatus_to_exitcode(ended)
-    minutes, processor_minutes = (time.monotonic() - began) / 60, (used.ru_utime + used.ru_stime) / 60
-    return Result(title, process.returncode, minutes, processor_minutes)
+    minutes, cpu_minutes = (time.monotonic() - began) / 60, (used.ru_utime + used.ru_stime) / 60
+    return Result(title, process.returncode, minutes, cpu_minutes)
 
 
 def run_plan(todo: Plan, further: Sequence[str], minors: Sequence[str]) -> list[Result]:

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import json
-import sys
+import tempfile
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -17,8 +18,9 @@ from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from tests.fakes import kubernetes_hub
 from tests.fakes.kubernetes_hub import Scene
+from tests.process import running
 
-pytestmark = pytest.mark.controlplane
+pytestmark = [pytest.mark.controlplane, pytest.mark.usefixtures("forks")]
 
 scene = kubernetes_hub.scene
 
@@ -26,13 +28,12 @@ scene = kubernetes_hub.scene
 async def hanse(scene: Scene, *arguments: str, code: int = 0) -> tuple[str, str]:
     """Return what the command has printed to standard output and error."""
     options = ("-n", scene.system, "--kubeconfig", str(scene.plane.kubeconfig))
-    pipe = asyncio.subprocess.PIPE
-    process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "hanse.cli.main", *arguments, *options, stdin=pipe, stdout=pipe, stderr=pipe
-    )
-    printed, complaints = (text.decode() for text in await process.communicate())
-    assert process.returncode == code, complaints
-    return printed, complaints
+    with tempfile.TemporaryDirectory() as directory:
+        run = await asyncio.to_thread(
+            running.complete, Path(directory), *arguments, *options, module="hanse.cli.main"
+        )
+        assert run.process.returncode == code, run.stderr
+        return run.stdout, run.stderr
 
 
 async def join(scene: Scene, leader: server.Coordinator) -> None:

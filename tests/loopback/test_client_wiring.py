@@ -5,7 +5,6 @@ import dataclasses
 import os
 import pathlib
 import random
-import signal
 import sys
 from collections.abc import Iterator
 
@@ -128,9 +127,7 @@ class Edge:
             self.federation.started()
             yield process
         finally:
-            with contextlib.suppress(ProcessLookupError):
-                process.send_signal(signal.SIGKILL)
-            process.wait()
+            process.kill()
 
     def ask(self, content: RecordDict, message_type: str = "train") -> Message:
         (reply,) = self.federation.grid.send_and_receive(

@@ -54,6 +54,12 @@ class Command:
         if self.returncode is None:
             os.kill(self.pid, number)
 
+    def kill(self) -> None:
+        """Return when the process has ended."""
+        with contextlib.suppress(ProcessLookupError):
+            self.send_signal(signal.SIGKILL)
+        self.wait()
+
 
 class Run:
     """One `hanse ...` command, started; its output goes to files below its place."""
@@ -120,9 +126,7 @@ class Run:
 
     def end(self) -> None:
         """Kill the processes of the run that are left."""
-        with contextlib.suppress(ProcessLookupError):
-            self.process.send_signal(signal.SIGKILL)
-        self.process.wait()
+        self.process.kill()
         for pid in self.processes():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)

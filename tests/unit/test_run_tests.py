@@ -156,9 +156,22 @@ def test_the_large_tests_exist(tests: str) -> None:
 def test_every_directory_with_tests_is_in_each_plan() -> None:
     """None is forgotten because it is new."""
     plan = tool.plan(tool.Findings())
-    named = {argument for part in parts_of(plan) for argument in part.arguments}
+    named = {path for part in parts_of(plan) for path in part.paths}
     places = {path.relative_to(ROOT).parts[1] for path in (ROOT / "tests").rglob("test_*.py")}
     assert {f"tests/{place}" for place in places - {"cluster"}} <= named
+
+
+def test_a_part_keeps_the_files_with_its_tests_and_hides_no_broken_file(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    monkeypatch.setattr(tool, "ROOT", tmp_path)
+    (tmp_path / "test_one.py").write_text("def test_chosen(): ...\ndef test_also_chosen(): ...")
+    (tmp_path / "test_other.py").write_text("def test_left_out(): ...")
+    (tmp_path / "test_two.py").write_text("def test_left_out(): ...\ndef test_chosen(): ...")
+    part = tool.Part("a part", ("-k", "chosen"), (".",))
+    assert tool.narrow_to_files(part) == tool.Part("a part", ("-k", "chosen"), ("test_one.py", "test_two.py"))
+
+    (tmp_path / "test_broken.py").write_text("import no_such_module")
+    assert tool.narrow_to_files(part) == part
 
 
 def test_the_parts_on_clusters_are_shown_afterwards(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
