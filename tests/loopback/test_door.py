@@ -253,16 +253,25 @@ def hello() -> bytes:
     return outgoing.read()
 
 
+def wait_until_closed(connections: list[socket.socket]) -> None:
+    for connection in connections:
+        with contextlib.suppress(ConnectionResetError):
+            while connection.recv(4096):
+                pass
+
+
 async def test_who_holds_all_places_and_says_nothing_loses_them(impatient: None, scene: Scene) -> None:
     """Many half-open connections that are never closed keep edges out only for a moment."""
     port = int(scene.door_address.rpartition(":")[2])
     client_hello = hello()
+    silent_connections = []
     with contextlib.ExitStack() as flood:
 
         def take_all_places() -> None:
             for _ in range(2 * envoy.MAXIMUM_ENROLLING):
                 connection = flood.enter_context(socket.create_connection(("127.0.0.1", port)))
                 connection.sendall(client_hello)
+                silent_connections.append(connection)
 
         async def let_in() -> bool:
             try:
@@ -275,6 +284,8 @@ async def test_who_holds_all_places_and_says_nothing_loses_them(impatient: None,
         take_all_places()
         while await let_in():  # on a slow machine the door may have lost patience already
             take_all_places()
+        # Places become free one by one, and `let_in` could occupy the only free one during the join.
+        await asyncio.to_thread(wait_until_closed, silent_connections)
         while not await let_in():  # noqa: ASYNC110
             await asyncio.sleep(waiting.POLL_SECONDS)
         reply, _ = await scene.join()
