@@ -158,11 +158,13 @@ def test_a_call_reports_no_failure_of_a_part_that_it_has_not_run(
 
 
 @pytest.mark.usefixtures("interruptible")
-def test_ctrl_c_stops_a_part_and_is_no_failure(clone: Clone) -> None:
+@pytest.mark.parametrize("is_background_job", [False, True], ids=["Ctrl-C", "kill of a background job"])
+def test_a_signal_stops_a_part_and_is_no_failure(clone: Clone, is_background_job: bool) -> None:
     program = """
 from pathlib import Path
 from tools.release_check import parts, record, running
 
+running.install_signal_handlers()
 running.PROGRESS_SECONDS = 0.1
 plan = {name: parts.Part(name, ("sleep", "3600")) for name in ("ci", "dist")}
 check = running.Check(plan, record.Record(Path.cwd()))
@@ -172,9 +174,11 @@ except KeyboardInterrupt:
     print(check.summarize())
 """
     command = [sys.executable, "-c", program]
+    if is_background_job:
+        command = ["sh", "-c", 'trap "" INT; exec "$@"', "sh", *command]
     with subprocess.Popen(command, cwd=clone.root, stdout=subprocess.PIPE, text=True) as process:
         assert any("still running: ci" in line for line in process.stdout)
-        process.send_signal(signal.SIGINT)
+        process.send_signal(signal.SIGTERM if is_background_job else signal.SIGINT)
         summary = process.stdout.read()
     assert "stopped ci" in summary and "has not passed yet" in summary and "FAILED" not in summary
 

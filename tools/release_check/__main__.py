@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import os
 import shutil
-import signal
 import subprocess
 import sys
 
@@ -79,10 +78,7 @@ def main() -> int:
         names.add(parts.DIST)
 
     check = running.Check(plan, commit_record)
-    # No signal of the terminal reaches the parts, so each must interrupt them.
-    for number in (signal.SIGHUP, signal.SIGTERM):
-        if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
-            signal.signal(number, signal.default_int_handler)
+    running.install_signal_handlers()
     try:
         check.run(names)
     except KeyboardInterrupt:

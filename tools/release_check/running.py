@@ -151,3 +151,13 @@ class Check:
 
 def _minutes_since(began: float) -> float:
     return (time.monotonic() - began) / 60
+
+
+def install_signal_handlers() -> None:
+    """No signal of the terminal reaches the parts, so each must interrupt them."""
+    for number in (signal.SIGHUP, signal.SIGTERM):
+        if signal.getsignal(number) is not signal.SIG_IGN:  # as under nohup
+            signal.signal(number, signal.default_int_handler)
+    # A script's background job ignores SIGINT. The parts would inherit that, but they inherit no handler.
+    if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
+        signal.signal(signal.SIGINT, lambda *_: None)
