@@ -16,7 +16,7 @@ from typing import Any
 from tests.bench import hanse
 
 _GUIDE = hanse.ROOT / "docs" / "guide" / "experiments.md"
-_TOLERANCE = 1e-6
+TOLERANCE = 1e-6
 
 
 def read_arguments(beginning: str) -> list[str]:
@@ -42,21 +42,23 @@ def run_plain_loop(runs: Sequence[Mapping[str, Any]]) -> list[dict[str, float]]:
     return list(json.loads(subprocess.check_output(command, input=json.dumps(runs), text=True)))
 
 
-def find_differences(sweep: Mapping[str, Any], results: Sequence[Mapping[str, float]]) -> Iterator[str]:
+def find_differences(
+    sweep: Mapping[str, Any], results: Sequence[Mapping[str, float]], tolerance: float = TOLERANCE
+) -> Iterator[str]:
     """Yield each run and each cell of the saved table that differs. results: in the order of `list_runs`."""
     accuracies: dict[tuple[str, float], list[float]] = {}
     for run, result in zip(sweep["runs"], results, strict=True):
         cell = run["settings"]["method"], run["settings"]["partition.alpha"]
         accuracies.setdefault(cell, []).append(result["accuracy"])
         for metric in ("accuracy", "loss"):
-            if not math.isclose(run["metrics"][metric], result[metric], abs_tol=_TOLERANCE):
+            if not math.isclose(run["metrics"][metric], result[metric], abs_tol=tolerance):
                 yield f"{run['name']}: {metric} is {run['metrics'][metric]}, want {result[metric]}"
     (table,) = (Path(path) for path in sweep["tables"] if path.endswith(".csv"))
     for row in csv.DictReader(table.read_text("utf-8").splitlines()):
         values = accuracies.pop((row["method"], float(row["partition.alpha"])))
         expected = {"mean": statistics.fmean(values), "std": statistics.stdev(values), "seeds": len(values)}
         for column, value in expected.items():
-            if not math.isclose(float(row[column]), value, abs_tol=_TOLERANCE):
+            if not math.isclose(float(row[column]), value, abs_tol=tolerance):
                 yield f"{row}: want {value} as {column}"
     for cell in accuracies:
         yield f"the table lacks {cell}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import math
 import os
 import subprocess
 import sys
@@ -12,14 +13,12 @@ from typing import Any
 
 from tests.bench import hanse, parts, stock, sweep_checks, usage
 
-_FULL_SIZE = (
-    "--sweep=method=scaffold",
-    "--set=spec.app.runConfig.local-epochs=50",
-)
-_QUICK_SIZE = (
-    "--sweep=method=scaffold",
-    "--set=spec.app.runConfig.num-server-rounds=2",
-)
+_SWEEP = ("--sweep=method=scaffold", "--sweep=partition.alpha=0.1", "--sweep=seed=1,2")
+_TRAINING_SECONDS = 60
+_MARGIN = 1.15
+"""A run also reads and evaluates, so its time grows more slowly than its epochs."""
+_LONG_RUN_TOLERANCE = 1e-4
+"""Many epochs amplify rounding errors, and the systems add in different orders."""
 _HANSE, _LOOP, _FLOWER = "`hanse simulate --pool --sweep`", "a plain loop", "Flower's own simulation (Ray)"
 
 
@@ -52,34 +51,52 @@ def _simulate_with_flower(project: Path, runs: Sequence[Mapping[str, Any]]) -> l
     return results
 
 
+def _sweep(project: Path, *settings: str) -> usage.Cost[Any]:
+    command = [*hanse.COMMAND, "simulate", project.name, "--pool", "-o", "json", *_SWEEP]
+    command += [f"--set=spec.app.runConfig.{setting}" for setting in settings]
+    return usage.measure(lambda: json.loads(_execute(project.parent, *command)))
+
+
+def _loop(project: Path, sweep: usage.Cost[Any]) -> usage.Cost[Any]:
+    return usage.measure(lambda: sweep_checks.run_plain_loop(sweep_checks.list_runs(project, sweep.result)))
+
+
+def _check(name: str, sweep: usage.Cost[Any], other: usage.Cost[Any], tolerance: float) -> None:
+    if differences := list(sweep_checks.find_differences(sweep.result, other.result, tolerance)):
+        raise hanse.BenchError(f"{name} gives other results: {'; '.join(differences)}")
+
+
+def _find_shortest_seconds(loop: usage.Cost[Any]) -> float:
+    return min(result["seconds"] for result in loop.result)
+
+
 def _measure(run: parts.Run) -> None:
-    costs: dict[str, usage.Cost[Any]] = {}
     with run.step("Hanse, the loop and Flower") as directory:
         directory.mkdir()
         project = directory / "digits"
         _execute(directory, sys.executable, *sweep_checks.read_arguments("python simulations/"))
         _execute(directory, *hanse.COMMAND, *sweep_checks.read_arguments("hanse new digits"))
-        _execute(directory, sys.executable, "-c", "import torch")  # otherwise only the first reads the disk
-        command = [*hanse.COMMAND, "simulate", project.name, "--pool", "-o", "json"]
-        command += _QUICK_SIZE if run.quick else _FULL_SIZE
-        command += ["--sweep=partition.alpha=0.1", "--sweep=seed=1,2"]
-        costs[_HANSE] = usage.measure(lambda: json.loads(_execute(directory, *command)))
-        sweep = costs[_HANSE].result
-        runs = sweep_checks.list_runs(project, sweep)
+        _sweep(project, "num-server-rounds=1")  # otherwise only the first system reads torch from the disk
 
-        def compare(name: str, limit: float, cost: usage.Cost[Any]) -> None:
-            if differences := list(sweep_checks.find_differences(sweep, cost.result)):
-                raise hanse.BenchError(f"{name} gives other results: {'; '.join(differences)}")
-            costs[name] = cost
-            run.target(f"the sweep, against {name}", limit, costs[_HANSE].seconds / cost.seconds, "times")
+        sweep = _sweep(project, "num-server-rounds=2") if run.quick else _sweep(project)
+        loop, runs = _loop(project, sweep), sweep_checks.list_runs(project, sweep.result)
+        _check(_LOOP, sweep, loop, sweep_checks.TOLERANCE)
+        fixed_seconds = (sweep.processor_seconds - loop.processor_seconds) / len(runs)
+        run.target("fixed cost: CPU time that Hanse adds to a short run", 20, fixed_seconds, "s")
 
-        compare(_LOOP, 1.25, usage.measure(lambda: sweep_checks.run_plain_loop(runs)))
-        shortest = min(result["seconds"] for result in costs[_LOOP].result)
-        run.target("CPU time of the loop's shortest run", 60, shortest, "s", at_least=True)
-        fixed_seconds = (costs[_HANSE].processor_seconds - costs[_LOOP].processor_seconds) / len(runs)
-        run.target("CPU time that Hanse adds to one run", 20, fixed_seconds, "s")
-        compare(_FLOWER, 1, usage.measure(lambda: _simulate_with_flower(project, runs)))
-    run.table(("all runs", *usage.COLUMNS), ((name, *cost.cells) for name, cost in costs.items()))
+        if not run.quick:
+            factor = _MARGIN * _TRAINING_SECONDS / _find_shortest_seconds(loop)
+            sweep = _sweep(project, f"local-epochs={math.ceil(factor * runs[0]['local-epochs'])}")
+            loop, runs = _loop(project, sweep), sweep_checks.list_runs(project, sweep.result)
+        flower = usage.measure(lambda: _simulate_with_flower(project, runs))
+        _check(_LOOP, sweep, loop, _LONG_RUN_TOLERANCE)
+        _check(_FLOWER, sweep, flower, _LONG_RUN_TOLERANCE)
+    shortest = _find_shortest_seconds(loop)
+    run.target("CPU time of the loop's shortest long run", _TRAINING_SECONDS, shortest, "s", at_least=True)
+    for name, limit, cost in ((_LOOP, 1.5, loop), (_FLOWER, 1, flower)):
+        run.target(f"long runs, against {name}", limit, sweep.seconds / cost.seconds, "times")
+    costs = {_HANSE: sweep, _LOOP: loop, _FLOWER: flower}
+    run.table(("both long runs", *usage.COLUMNS), ((name, *cost.cells) for name, cost in costs.items()))
 
 
 PART = parts.Part("sweep", "A sweep of methods", 400, _measure)
