@@ -173,7 +173,7 @@ class Aggregator:
         if ended.reason in _TRANSIENT_REASONS and recovered.history.is_replaying and driver.early_end is None:
             self._leave_to_next_aggregator(ended)
         _record_for_retry(recovered.journal, driver, result)
-        finished = dataclasses.replace(ended, message=sentences.of_error(ended.message))
+        finished = dataclasses.replace(ended, message=sentences.capitalize(ended.message))
         return dataclasses.replace(result, finished=finished)
 
     def _leave_to_next_aggregator(self, ended: final_report.Finished) -> None:
@@ -194,7 +194,7 @@ class Aggregator:
     def _shut_down(
         self, exchange: service.Service, recovered: past.Past, finished: final_report.Finished
     ) -> None:
-        log.info("training finished", reason=finished.reason, detail=finished.message)
+        log.info("training finished", reason=finished.reason, detail=finished.render())
         exits.write_result(self._config.termination_log, finished)
         is_delivered = exchange.shut_down(finished)
         failpoints.reach("aggregator.hub-told")

@@ -115,7 +115,7 @@ class AppRun:
             )
 
     def _run_to_end(self, app: LoadedApp, app_grid: grid.HanseGrid) -> final_report.Finished:
-        ending = endings.Endings(self._config.title, self._progress, self.observer, self._locate_app_code())
+        ending = endings.Endings(self._progress, self.observer, self._locate_app_code())
         try:
             if self._past.history.resumes:
                 log.info("server app runs again, the journal answers")
@@ -139,7 +139,7 @@ class AppRun:
             self._past.history.finish(may_stop_early=may_stop_early)
             self._driver.finish()
         except mailbox.TrainingOverError as over:
-            return ending.describe_early_end(over.reason, over.message)
+            return ending.describe_early_end(over.reason, over.message, over.remedy)
         except loading.StrategyInvalidError as error:
             return endings.describe_invalid_strategy(error)
         except (app_errors.NoResult, app_errors.InvalidProject) as refusal:
@@ -152,13 +152,13 @@ class AppRun:
         except BaseException as error:  # a user's app may raise anything; each error becomes one condition
             # the end of the training caused the app's exception
             if (ended := self._driver.early_end) is not None:
-                return ending.describe_early_end(ended.reason, ended.message)
+                return ending.describe_early_end(ended.reason, ended.message, ended.remedy)
             log.exception("server app failed")
             return ending.describe_app_failure(
                 reasons.TrainingReason.SERVER_APP_FAILED, endings.describe_exception(error), error
             )
-        if self._driver.early_end is not None:
-            return ending.describe_early_end(self._driver.early_end.reason, self._driver.early_end.message)
+        if (ended := self._driver.early_end) is not None:
+            return ending.describe_early_end(ended.reason, ended.message, ended.remedy)
         return ending.describe_return()
 
     def _call_app(self, app: ServerApp, app_grid: grid.HanseGrid, context: Context) -> None:

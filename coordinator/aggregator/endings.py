@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.serverapp import loading, observer
 from federation.api import failures, reasons
+from federation.api.training_ending import EndingNotice, NoticeReason, build_notice
 from federation.apps import tracebacks
 from federation.flower import host
 from federation.models import divergence
@@ -14,21 +17,15 @@ MAXIMUM_CAUSES = 8
 
 
 class Endings:
-    """Describes each way in which a ServerApp can end. name: the training's NAMESPACE/NAME."""
+    """Describes each way in which a ServerApp can end."""
 
     def __init__(
         self,
-        name: str,
         progress: progress_collector.Collector,
         training_observer: observer.TrainingObserver,
         app_code: tracebacks.AppCode,
     ) -> None:
-        self._name, self._progress, self._observer, self._app_code = (
-            name,
-            progress,
-            training_observer,
-            app_code,
-        )
+        self._progress, self._observer, self._app_code = progress, training_observer, app_code
 
     def describe_return(self) -> final_report.Finished:
         """Return the end of a training whose app has returned."""
@@ -36,47 +33,46 @@ class Endings:
         choice.close()
         if (emptiness := self._check_participation()) is not None:
             return emptiness
-        model_note = (
-            f" {choice.sentence(self._observer.round or last)}".rstrip() or self._describe_older_model()
-        )
+        reason, why = reasons.TrainingReason.ALL_ROUNDS_DONE, _describe_completion(last)
+        if self._observer.ended_early:
+            which = f"the last {choice.without_gain} rounds were" if choice.without_gain > 1 else "it was"
+            reason = reasons.TrainingReason.NO_MORE_GAIN
+            why = f"The training ended after round {last}, because {which} not better."
+        return final_report.build(reason, why).with_notices(*self._list_notices())
+
+    def _list_notices(self) -> Iterator[EndingNotice]:
+        last_round = self._observer.round or self._progress.current_round
+        if about_model := self._observer.choice.sentence(last_round) or self._describe_older_model():
+            yield build_notice(about_model)
         if self._observer.first_model is not None and not self._observer.first_model.is_used:
-            model_note += " spec.model.from had no effect, because the app sent no model."
+            yield build_notice("spec.model.from had no effect, because the app sent no model.")
         has_known_cause = self._observer.traps.has_negative_variance
-        model_note += (
-            f" {divergence.sentence(self._progress.list_metrics(), has_known_cause=has_known_cause)}".rstrip()
-        )
-        if empty_round := self._observer.round_without_examples:
-            model_note += f" Round {empty_round} changed nothing, because all of its replies had 0 examples."
+        if notice := divergence.find(self._progress.list_metrics(), has_known_cause=has_known_cause):
+            yield notice
+        if number := self._observer.round_without_examples:
+            yield build_notice(f"Round {number} changed nothing, because all of its replies had 0 examples.")
         if not self._progress.is_exact:
-            model_note += f" {failures.NOT_EXACT}"
-        if not self._observer.ended_early:
-            return final_report.build(
-                reasons.TrainingReason.ALL_ROUNDS_DONE, _describe_completion(last) + model_note
-            )
-        several = choice.without_gain > 1
-        which = f"the last {choice.without_gain} rounds were" if several else "it was"
-        why = f"The training ended after round {last}, because {which} not better."
-        return final_report.build(reasons.TrainingReason.NO_MORE_GAIN, why + model_note)
+            yield EndingNotice(reason=NoticeReason.NOT_EXACT)
 
     def _check_participation(self) -> final_report.Finished | None:
         """Return the failure of a training whose app has returned although no cluster has worked for it."""
-        participation, again = self._progress.participation, failures.restart_on_hub(self._name)
+        participation = self._progress.participation
         if not participation.has_sent and not self._progress.list_metrics():
             why = "The ServerApp returned without sending a message, so nobody has trained"
             step = "call its strategy's start(grid, …) with at least one round"
-            return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, f"{why}; {step}, then {again}")
+            return final_report.build(reasons.TrainingReason.NO_CLUSTER_ASKED, why, remedy=step)
         if self._observer.round_without_examples and not self._observer.trained:
             why = "No round has changed the model, because all replies had 0 examples"
             step = "check the clusters' data, and the num-examples that the ClientApp reports"
-            return final_report.build(reasons.TrainingReason.NO_EXAMPLES, f"{why}; {step}, then {again}")
+            return final_report.build(reasons.TrainingReason.NO_EXAMPLES, why, remedy=step)
         if not participation.lacks_replies(has_model=self._observer.kept[0] is not None):
             return None
         why = "The ServerApp returned, but no cluster has done its work: each reply was an error, or missing"
         if self._progress.list_app_failures():
-            step = f"{failures.CORRECT_THE_CLIENT_APP}, then {again}"
-            return self.describe_early_end(reasons.TrainingReason.CLIENT_APP_FAILED, f"{why}; {step}")
-        step = f"follow the steps in the clusters' entries, then {again}"
-        return self.describe_early_end(reasons.TrainingReason.QUORUM_LOST, f"{why}; {step}")
+            step = "correct the ClientApp"
+            return self.describe_early_end(reasons.TrainingReason.CLIENT_APP_FAILED, why, step)
+        step = "follow the steps in the clusters' entries"
+        return self.describe_early_end(reasons.TrainingReason.QUORUM_LOST, why, step)
 
     def _describe_older_model(self) -> str:
         """Return a sentence if the stored model is not that of the last round. An app with its own loop shows
@@ -89,21 +85,21 @@ class Endings:
         ):
             return ""
         which = f"The model of round {self._observer.round}" if self._observer.round else "The first model"
-        return f" {which} is kept, since the app sent none after the last replies."
+        return f"{which} is kept, since the app sent none after the last replies."
 
-    def describe_early_end(self, reason: str, message: str) -> final_report.Finished:
+    def describe_early_end(self, reason: str, message: str, remedy: str = "") -> final_report.Finished:
         """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
         causes = self._progress.list_app_failures() if reason in failures.MISSING_REPLIES else []
-        return final_report.build(reason, message, tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES]))
+        errors = tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES])
+        return final_report.build(reason, message, errors, remedy=remedy)
 
     def describe_app_failure(self, reason: str, action: str, error: BaseException) -> final_report.Finished:
         traceback = self._app_code.traceback(error)
         frames = failures.app_frames("\n".join(traceback))
         location = f" ({frames[-1].location})" if frames else ""
-        message = (
-            f"The ServerApp {action}{location}; correct the app, then {failures.restart_on_hub(self._name)}"
+        return final_report.build(
+            reason, f"The ServerApp {action}{location}", traceback, remedy="correct the app"
         )
-        return final_report.build(reason, message, traceback)
 
 
 def describe_exception(error: BaseException) -> str:

@@ -9,13 +9,15 @@ from __future__ import annotations
 
 import dataclasses
 import enum
+from collections.abc import Iterable
 from typing import Annotated
 
 import pydantic
 from pydantic.alias_generators import to_camel
 
-from federation.api import meta, reasons
+from federation.api import ending_words, meta, older_wording, reasons
 from federation.api.text import untrusted_text
+from federation.api.training_ending import MAXIMUM_NOTICES, Ending, EndingNotice, NoticeReason, build_notice
 
 NO_ROOM, HELD, DAMAGED, OTHER_APP = 75, 76, 77, 78
 """Exit statuses of an aggregator that could not open its journal now, and did nothing else. The hub starts
@@ -53,6 +55,7 @@ MAXIMUM_BYTES = 4096
 
 _MESSAGE_CHARACTERS = 2000
 _LINE_CHARACTERS = 200
+_NOTICES_OF_THE_HUB = 1
 
 
 class Outcome(enum.Enum):
@@ -78,7 +81,11 @@ _SUCCESSES = frozenset({reasons.TrainingReason.ALL_ROUNDS_DONE, reasons.Training
 
 @dataclasses.dataclass(frozen=True)
 class Finished:
-    """How the training ended, as the aggregator reports it."""
+    """How the training ended, as the aggregator reports it.
+
+    message: the cause. Lines after the first are details.
+    remedy: what to change before the training runs again. Whoever shows it adds how to run it again.
+    """
 
     succeeded: bool
     reason: str
@@ -87,15 +94,60 @@ class Finished:
     model_sha256: str = ""
     model_round: int = 0
     log_tail: tuple[str, ...] = ()
+    remedy: str = ""
+    notices: tuple[EndingNotice, ...] = ()
 
     @property
     def outcome(self) -> Outcome:
         return Outcome.COMPLETED if self.succeeded else _REQUESTED.get(self.reason, Outcome.FAILED)
 
+    @property
+    def ending(self) -> Ending:
+        return Ending(cause=self.message.partition("\n")[0], remedy=self.remedy, notices=self.notices)
 
-def build(reason: str, message: str, log_tail: tuple[str, ...] = ()) -> Finished:
+    def with_notices(self, *notices: EndingNotice) -> Finished:
+        return dataclasses.replace(self, notices=(*self.notices, *notices))
+
+    def with_sentences(self, *sentences: str) -> Finished:
+        """Add sentences on which no program acts, as one notice."""
+        return self.with_notices(build_notice(" ".join(sentences))) if sentences else self
+
+    def render(self, restart: str = "") -> str:
+        """Return the whole message, for the log and for older hubs."""
+        _, line_break, details = self.message.partition("\n")
+        return ending_words.render(self.ending, restart) + line_break + details
+
+
+def build(reason: str, message: str, log_tail: tuple[str, ...] = (), *, remedy: str = "") -> Finished:
     """Return the end for a reason. The location of the model is added later."""
-    return Finished(reason in _SUCCESSES, reason, message, log_tail=log_tail)
+    return Finished(reason in _SUCCESSES, reason, message, log_tail=log_tail, remedy=remedy)
+
+
+def add_reported_parts(
+    finished: Finished, cause: str | None, remedy: str, notices: Iterable[tuple[str, str]]
+) -> Finished:
+    """Return an end with these untrusted parts in place of its rendered message.
+
+    cause: None from an aggregator of 0.8.0 or older. notices: the reason and the details of each.
+    """
+    if cause is None:
+        line, line_break, further_lines = finished.message.partition("\n")
+        ending = older_wording.read_ending(line)
+        message = ending.cause + line_break + further_lines
+        return dataclasses.replace(finished, message=message, remedy=ending.remedy, notices=ending.notices)
+    clean_notices, characters_left = [], untrusted_text.MAXIMUM_TEXT_CHARACTERS
+    for reason, details in list(notices)[: MAXIMUM_NOTICES - _NOTICES_OF_THE_HUB]:
+        text = untrusted_text.one_line(details, characters_left)
+        characters_left -= len(text)
+        clean_notices.append(
+            EndingNotice(reason=untrusted_text.word(reason) or NoticeReason.OTHER, details=text)
+        )
+    return dataclasses.replace(
+        finished,
+        message=untrusted_text.text(cause),
+        remedy=untrusted_text.one_line(remedy, _LINE_CHARACTERS),
+        notices=tuple(clean_notices),
+    )
 
 
 def may_drop_arrays(finished: Finished, *, is_delivered: bool, is_replaying: bool) -> bool:
@@ -124,29 +176,40 @@ class _TerminationMessage(pydantic.BaseModel):
     model_sha256: Annotated[str, pydantic.Field(pattern=rf"^$|{meta.SHA256_PATTERN}")] = ""
     model_round: Annotated[int, pydantic.Field(ge=0, le=2**31 - 1)] = 0
     log_tail: tuple[str, ...] = ()
+    cause: str | None = None
+    remedy: str = ""
+    notices: tuple[tuple[str, str], ...] = ()
 
 
 def write(finished: Finished) -> str:
-    """Return the end of a training as text of at most MAXIMUM_BYTES. A long message is shortened."""
-    message = finished.message[:_MESSAGE_CHARACTERS]
+    """Return the end of a training as text of at most MAXIMUM_BYTES.
+
+    First the rendered message is shortened, which only older hubs read. Then the log is, and then all texts.
+    """
+    rendered, characters = finished.render(ending_words.RESTART_ON_HUB), _MESSAGE_CHARACTERS
     tail = [line[:_LINE_CHARACTERS] for line in finished.log_tail]
     while True:
         termination = _TerminationMessage(
             succeeded=finished.succeeded,
             reason=finished.reason,
-            message=message,
+            message=rendered[:characters],
             model_uri=finished.model_uri,
             model_sha256=finished.model_sha256,
             model_round=finished.model_round,
             log_tail=tuple(tail),
+            cause=finished.message[:characters],
+            remedy=finished.remedy,
+            notices=tuple((notice.reason, notice.details[:characters]) for notice in finished.notices),
         )
         text = termination.model_dump_json(by_alias=True)
-        if len(text.encode()) <= MAXIMUM_BYTES or not (tail or message):
+        if len(text.encode()) <= MAXIMUM_BYTES or not characters:
             return text
-        if tail:
+        if len(rendered) > _LINE_CHARACTERS:
+            rendered = rendered[: len(rendered) // 2]
+        elif tail:
             del tail[0]
         else:
-            message = message[: len(message) // 2]
+            characters //= 2
 
 
 def read(text: str) -> Finished | None:
@@ -156,7 +219,7 @@ def read(text: str) -> Finished | None:
     except pydantic.ValidationError:
         return None
     stored = bool(termination.model_sha256)
-    return Finished(
+    finished = Finished(
         termination.succeeded,
         termination.reason,
         untrusted_text.text(termination.message, _MESSAGE_CHARACTERS),
@@ -165,3 +228,4 @@ def read(text: str) -> Finished | None:
         termination.model_round,
         tuple(untrusted_text.text(line, _LINE_CHARACTERS) for line in termination.log_tail[:20]),
     )
+    return add_reported_parts(finished, termination.cause, termination.remedy, termination.notices)

@@ -286,11 +286,8 @@ class Collector:
             return (0, 0) if entry is None else (entry.bytes_sent, entry.bytes_received)
 
     def on_client_log(self, cluster: str, lines: Iterable[str]) -> None:
-        """Record the traceback of a client's next error reply, or that its restart has lost state."""
+        """Record the traceback of a client's next error reply."""
         traceback = tuple(line[:MAXIMUM_LINE_CHARACTERS] for line in lines)[-LOG_LINES:]
-        if traceback == (failures.NOT_EXACT,):
-            self.is_exact = False
-            return
         with self._lock:
             self._clusters.setdefault(cluster, _Cluster()).traceback = traceback
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import sys
 from collections.abc import Callable
 
@@ -13,6 +12,7 @@ from coordinator.aggregator.serverapp import (
     observer,
 )
 from federation.api import failures, reasons, training
+from federation.api.training_ending import EndingNotice, NoticeReason
 from federation.models import data_changes
 
 _TOO_FEW_CLUSTERS = failures.MISSING_REPLIES | {reasons.TrainingReason.TOO_FEW_MEMBERS}
@@ -52,8 +52,7 @@ class ResultKeeper:
             finished = self._store_model(saver, finished)
         if not finished.model_uri:
             return finished
-        message = f"{finished.message} The model of round {finished.model_round} is kept."
-        return dataclasses.replace(finished, message=message)
+        return finished.with_sentences(f"The model of round {finished.model_round} is kept.")
 
     def _store_interim_model(self, finished: final_report.Finished) -> None:
         if self._observer.round and self._config.interim_models is not None:
@@ -62,17 +61,23 @@ class ResultKeeper:
             self._store_model(saver, finished)
 
     def _add_notes(self, finished: final_report.Finished) -> final_report.Finished:
-        """Add to the message's first line what Hanse and the edges have changed or withheld."""
+        """Add what Hanse and the edges have changed or withheld."""
         if finished.outcome is final_report.Outcome.PAUSED:
             return finished
+        if self._is_round_final(finished):
+            finished = finished.with_notices(EndingNotice(reason=NoticeReason.ROUND_IS_FINAL))
         notes = [
             *self._observer.traps.warnings,
             *self._describe_masks(finished),
             *self._progress.recorder.about_gates,
             *data_changes.describe(self._progress.recorder.data_changes),
         ]
-        first_line, newline, details = finished.message.partition("\n")
-        return dataclasses.replace(finished, message=" ".join([first_line, *notes]) + newline + details)
+        return finished.with_sentences(*notes)
+
+    def _is_round_final(self, ended: final_report.Finished) -> bool:
+        has_crashed = ended.reason == reasons.TrainingReason.SERVER_APP_FAILED
+        may_lack_clusters = has_crashed or ended.reason in _TOO_FEW_CLUSTERS
+        return may_lack_clusters and self._result.masked is not None and self._result.masked.is_round_final
 
     def _describe_masks(self, ended: final_report.Finished) -> list[str]:
         """Return what masks have changed, for a result and for an error that they may have caused."""
@@ -80,11 +85,7 @@ class ResultKeeper:
             return []
         has_result = ended.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
         has_crashed = ended.reason == reasons.TrainingReason.SERVER_APP_FAILED
-        may_lack_clusters = has_crashed or ended.reason in _TOO_FEW_CLUSTERS
-        notes = self._result.masked.describe_failed_attempt() if may_lack_clusters else []
-        if has_result or has_crashed:
-            notes += self._result.masked.notes()
-        return notes
+        return list(self._result.masked.notes()) if has_result or has_crashed else []
 
     def _store_model(
         self, store: model_saving.ModelSaver, finished: final_report.Finished

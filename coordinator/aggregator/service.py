@@ -218,7 +218,7 @@ class Service:
             async with asyncio.timeout(self._config.delivery_seconds):
                 await self._hub.delivered()
             hub_informed = True
-        self._driver.close(denials.Reason.TRAINING_ENDED, finished.message)
+        self._driver.close(denials.Reason.TRAINING_ENDED, finished.render())
         await self._server.stop()
         for task in self._tasks:
             task.cancel()

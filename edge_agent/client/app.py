@@ -194,7 +194,7 @@ class Client:
             app = dataset_use.DatasetUse(app)
         if variables is not None:
             variables.is_incomplete = bool(kept_generators and kept_generators.unrestored)
-            app = variables.around(app, exchange.send_log)
+            app = variables.around(app, exchange.report_lost_state)
         if config.only_evaluates:
             app = kept_models.only_evaluating(app)
         models = None if config.kept_model is None else kept_models.KeptModels(config.kept_model, config)

@@ -18,6 +18,7 @@ from flwr.app import Message
 
 from edge_agent.client import app_output, dialer, downloads
 from edge_agent.client.dialer import End as End
+from federation.api import older_wording
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import calls, credentials
@@ -117,6 +118,11 @@ class ExchangeLink:
         """Send lines of the log. Lines that are written while the link is down are lost."""
         frame = pb.ClientFrame(log=pb.LogLines(lines=lines))
         self._post(self._send_frame, frame)
+
+    def report_lost_state(self) -> None:
+        """Tell the aggregator that a restart has reset a part of the app's state."""
+        notice = pb.LogLines(lines=[older_wording.LOST_STATE], lacks_state=True)
+        self._post(self._send_frame, pb.ClientFrame(log=notice))
 
     def stop(self) -> None:
         """Close the connection without a goodbye, as if the process had crashed."""

@@ -211,7 +211,7 @@ class SavedState:
         if not number and _LOST in names:
             raise StateLostError(
                 f"the state of the client's app could not be kept in {self._directory}, and the client "
-                "has ended since; make room there, then delete the training and apply it again"
+                "has ended since; make room there, then start a new training"
             )
         # A state that is newer than the newest commit was incomplete when the client ended.
         commits, states = _list_numbers(names, _COMMIT), _list_numbers(names, _STATE)
@@ -262,7 +262,7 @@ class SavedState:
     def _describe_damage(self, detail: str) -> StateLostError:
         return StateLostError(
             f"the saved state of the client's app in {self._directory} is damaged ({detail}); check that "
-            "disk, then delete the training and apply it again"
+            "disk, then start a new training"
         )
 
     def _read_state(self, number: int) -> RecordDict:

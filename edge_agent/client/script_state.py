@@ -24,7 +24,6 @@ from typing import Any, Final
 from flwr.app import Array, ConfigRecord, Context, Message
 
 from edge_agent.client import library_state, module_variables, shutdown
-from federation.api import failures
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
@@ -79,7 +78,7 @@ class ScriptState:
         reordered = (name.removeprefix("__main__.") for name in self._reordered)
         return sorted({*(name.partition(f".{_INSIDE}")[0] for name in names), *reordered})
 
-    def around(self, app: shutdown.App, send_log: Callable[[list[str]], None]) -> shutdown.App:
+    def around(self, app: shutdown.App, report_lost_state: Callable[[], None]) -> shutdown.App:
         """Return the app with its variables in `context.state`."""
 
         def call(message: Message, context: Context) -> object:
@@ -89,7 +88,7 @@ class ScriptState:
             elif self._changed and record is None:  # the training has begun again, and this process has not
                 self._report(sorted(self._changed))
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
-                send_log([failures.NOT_EXACT])
+                report_lost_state()
             try:
                 return app(message, context)
             finally:

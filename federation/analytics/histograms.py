@@ -115,11 +115,10 @@ def count(
             counted_rows = _count_rows(path, layout, names[path], columns, totals)
             file_persons = {(path, row) for row in range(min(counted_rows, limits.minimum_persons))}
         rows, persons = rows + counted_rows, persons | file_persons
-        files.left_out[path] = "; ".join(row_reader.left_out(layout, totals))
-        if len(file_persons) >= limits.minimum_persons:
+        is_named = len(file_persons) >= limits.minimum_persons
+        files.left_out[path] = "; ".join(row_reader.left_out(layout, totals, names_sheet=is_named))
+        if is_named:
             files.named.add(path)
-        else:
-            files.left_out[path] = table_formats.without_sheet_name(files.left_out[path])
     if len(persons) < limits.minimum_persons:
         counted = "persons" if person else "rows"
         raise table_formats.Unreadable(

@@ -187,7 +187,7 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     layouts = table_files.read_layouts(file_list.tables, hides_names=limits.is_active)
     table = _choose_files(layouts, settings, file_list.unused, keeps_all_rows=keeps_all_rows)
     table.copies = file_list.copies
-    originals, parts = [], []
+    originals, parts, notes_with_names = [], [], {}
     for file in table.used:
         layout = layouts[file]
         unused = [place for place, name in enumerate(layout.header) if not limits.permits(notation.key(name))]
@@ -198,11 +198,12 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
             Table(columns=dict(zip(map(notation.key, layout.header), content.columns, strict=True)))
         )
         parts.append(Table(columns=columns_of(content, layout, settings, table)))
-        table.used[file] = "; ".join(content.left_out if content.rows else ["a header and no row"])
+        table.used[file] = "; ".join(content.anonymous_left_out) if content.rows else "a header and no row"
+        notes_with_names[file] = "; ".join(content.left_out) if content.rows else table.used[file]
     table.columns = _join(parts, dict.fromkeys(name for part in parts for name in part.columns))
     _record_persons(table, originals, settings)
     is_used = np.ones(len(table), np.bool_) if keeps_all_rows else ~table[table.label].is_gap
-    _record_files(table, [len(part) for part in parts], is_used)
+    _record_files(table, [len(part) for part in parts], is_used, notes_with_names)
     if not is_used.any():
         raise NoLabel(f"the dataset has no row with a value in the column {table.label}; set another label")
     table = table if is_used.all() else table.rows(is_used)
@@ -301,19 +302,20 @@ def _record_persons(table: Table, originals: Sequence[Table], settings: table_se
         )
 
 
-def _record_files(table: Table, sizes: Sequence[int], is_used: cells.Flags) -> None:
+def _record_files(
+    table: Table, sizes: Sequence[int], is_used: cells.Flags, notes_with_names: Mapping[Path, str]
+) -> None:
     """A file of few persons may have a person's name, and so may its sheet."""
     for file, end, size in zip(table.used, np.cumsum(sizes).tolist(), sizes, strict=True):
         rows, notes = np.arange(end - size, end), [table.used[file]]
+        if table.persons[rows].are_enough:
+            table.named.add(file)
+            notes = [notes_with_names[file]]
         if gaps := int((~is_used[rows]).sum()):
             notes.append(f"{table.limits.format_count(gaps)} rows have no {table.label}, and are not used")
             if table.persons[rows[~is_used[rows]]].are_enough:
                 notes.append(table.describe_label_gaps())
         table.used[file] = "; ".join(filter(None, notes))
-        if table.persons[rows].are_enough:
-            table.named.add(file)
-        else:
-            table.used[file] = table_formats.without_sheet_name(table.used[file])
 
 
 def _remove_kept_columns(table: Table, named_by_hub: str) -> None:

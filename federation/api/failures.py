@@ -27,18 +27,6 @@ if TYPE_CHECKING:
 
 ERROR_CHARACTERS = 400
 
-NOT_EXACT = "A client restarted without a part of its state, so the model may differ from an unbroken run's."
-"""A script's client sends this as its only line of log, and the training's last message repeats it."""
-
-ROUND_IS_FINAL = (
-    "Secure aggregation cannot repeat this round with the missing clusters, because the difference of two "
-    "sums would reveal their updates."
-)
-"""The aggregator adds this to a failure, and the coordinator then advises no retry."""
-
-CORRECT_THE_CLIENT_APP = "correct the ClientApp"
-"""The next step after ClientAppFailed. A simulation replaces it if it knows that a file is missing."""
-
 MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,
@@ -62,17 +50,6 @@ _ERROR_CODE = re.compile(r"^error \d+: (?=<class |the ClientApp )")
 _FLOWER_REASON = re.compile(r"<class '(?:[^']*\.)?(\w+)'>:<'(.*?)(?:'>\.?)?")
 _COPY_OF_APP = re.compile(r'^(  File ")/(?:[^"\n]*/)?(?:state|work)/app/', re.MULTILINE)
 """Older clients and aggregators name the files in their copy of the app."""
-
-_STEPS_OF_A_SIMULATION = {
-    r"Invite one with `hanse token create`": "The simulation starts one for each directory in edges/",
-    r"create a token with `hanse token create[a-z0-9 -]*`": "the simulation starts its agent",
-    r"Let clusters join with `hanse join`": "Change the labels of the simulation's EdgeClusters",
-    r"give its owner a token from `hanse token create[a-z0-9 -]*`\. After the join, run `[a-z0-9 -]*`": (
-        "set `acceptance: Accepted` in its EdgeCluster"
-    ),
-    r"approve it with `hanse clusters approve[a-z0-9 -]*`": "set `acceptance: Accepted` in its EdgeCluster",
-}
-_RESTART_ON_HUB = re.compile(r"delete the training (?:\(kubectl -n \S+ delete ft \S+\) )?and apply it again")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -213,33 +190,3 @@ def of_aggregator(reason: str, text: str) -> Cause | None:
 def without_frames(text: str) -> str:
     """Return a message without the indented lines of its traceback."""
     return "\n".join(line for line in text.split("\n") if not line.startswith("  "))
-
-
-def restart_on_hub(training: str) -> str:
-    """Return how to restart a failed training. Applying its manifest again is not enough."""
-    namespace, _, name = training.rpartition("/")
-    return f"delete the training (kubectl -n {namespace or 'default'} delete ft {name}) and apply it again"
-
-
-def split_restart_advice(text: str) -> tuple[str, str]:
-    """Split `CAUSE; REMEDY, then delete the training…` into the cause, as a sentence, and the rest.
-
-    The rest is empty if the message does not advise `restart_on_hub`.
-    """
-    restart = _RESTART_ON_HUB.search(text)
-    if restart is None:
-        return text, ""
-    cause, _, remedy = text[: restart.start()].rpartition("; ")
-    return sentences.sentence(cause), f"{remedy}{text[restart.start() :]}"
-
-
-def replace_restart(text: str, step: str) -> str:
-    """Return a message with another step in place of that of `restart_on_hub`."""
-    return _RESTART_ON_HUB.sub(step, text)
-
-
-def for_simulation(text: str) -> str:
-    """Return a message with the next step of a simulation, whose programs behave as on a hub."""
-    for on_hub, in_simulation in _STEPS_OF_A_SIMULATION.items():
-        text = re.sub(on_hub, in_simulation, text)
-    return replace_restart(text, "run the simulation again")

@@ -20,8 +20,13 @@ def of_error(text: str) -> str:
     """Return the text of an error as a sentence. Error texts start in lower case and have no full stop. A
     name at the beginning stays as it is.
     """
+    return sentence(capitalize(text))
+
+
+def capitalize(text: str) -> str:
+    """Return the text with a capital first letter, unless it begins with a name such as `lab/ward`."""
     word = text.partition(" ")[0]
-    return sentence(text[:1].upper() + text[1:] if word.isalpha() else text)
+    return text[:1].upper() + text[1:] if word.isalpha() else text
 
 
 def bounded_bytes(message: str, size: int) -> str:

@@ -17,6 +17,7 @@ from federation.api import meta, model_urls
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
 from federation.api.reasons import ClusterState, TrainingPhase
+from federation.api.training_ending import Ending
 from federation.api.training_privacy import TrainingPrivacyStatus
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
@@ -1313,6 +1314,9 @@ class FederatedTrainingStatus(StatusModel):
     ] = None
     completed_at: Annotated[
         datetime | None, Doc("is when the training ended, in success or failure.", Change.BY_HUB)
+    ] = None
+    ending: Annotated[
+        Ending | None, Doc("has the parts of the message of Completed or Failed.", Change.BY_HUB)
     ] = None
     round: Annotated[RoundStatus | None, Doc("has the round counters.", Change.BY_HUB)] = None
     clusters: Annotated[

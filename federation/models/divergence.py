@@ -1,7 +1,7 @@
 """Recognises a training whose loss or error has grown without bounds. Pure.
 
-Such a training still completes, and its phase stays Completed. The aggregator adds the sentence of this
-module to its message, and terminal and page say *diverged* in place of the phase. Programs act on phases, and
+Such a training still completes, and its phase stays Completed. The aggregator adds a notice
+to its ending, and terminal and page say *diverged* in place of the phase. Programs act on phases, and
 a growing loss is only a judgement about metrics.
 """
 
@@ -9,11 +9,11 @@ from __future__ import annotations
 
 import functools
 import math
-import re
 from collections.abc import Sequence
 from typing import Final
 
 from federation.api import metric_directions, sentences
+from federation.api.training_ending import Ending, EndingNotice, NoticeReason
 from federation.models import app_metrics, training_status
 
 WORD: Final = "Diverged"
@@ -26,14 +26,11 @@ HUGE: Final = 1e30
 """No loss is this large, even if it began so."""
 
 _TERMS: Final = frozenset({"loss", "logloss", "mlogloss", "mse", "rmse", "mae", "error", "perplexity"})
-_BEGINNING: Final = "The training has diverged: "
-_ADVICE: Final = "; try a lower learning rate."
-_SEE_WARNING: Final = "; a warning about its arrays has the cause."
-_SENTENCE: Final = re.compile(f"{_BEGINNING}.*?({re.escape(_ADVICE)}|{re.escape(_SEE_WARNING)})")
+_REASONS: Final = (NoticeReason.LOSS_DIVERGED, NoticeReason.ARRAYS_DIVERGED)
 
 
-def sentence(entries: Sequence[training_status.Entry], *, has_known_cause: bool = False) -> str:
-    """Return how a training has diverged; an empty text if it has not. entries: its metrics by round.
+def find(entries: Sequence[training_status.Entry], *, has_known_cause: bool = False) -> EndingNotice | None:
+    """Return how a training has diverged; None if it has not. entries: its metrics by round.
 
     has_known_cause: a warning follows, and the learning rate is not to blame.
     """
@@ -45,18 +42,14 @@ def sentence(entries: Sequence[training_status.Entry], *, has_known_cause: bool 
             points.append((entry["round"], math.nan if value is None else float(value)))
     for rank, name in sorted(series):
         if rank == min(series)[0] and (course := _course(series[rank, name])):
-            return f"{_BEGINNING}{name} {course}{_SEE_WARNING if has_known_cause else _ADVICE}"
-    return ""
+            reason = NoticeReason.ARRAYS_DIVERGED if has_known_cause else NoticeReason.LOSS_DIVERGED
+            return EndingNotice(reason=reason, details=f"{name} {course}")
+    return None
 
 
-def in_message(message: str) -> str:
-    """Return the `sentence` in the message of a training that has ended; an empty text if it has none."""
-    return match[0] if (match := _SENTENCE.search(message)) else ""
-
-
-def details(text: str) -> str:
-    """Return a `sentence` without its beginning, for a line whose label says diverged."""
-    return text.removeprefix(_BEGINNING)
+def read(ending: Ending) -> EndingNotice | None:
+    """Return what the aggregator has found. Unlike a status, it had the metrics of all rounds."""
+    return next((notice for notice in ending.notices if notice.reason in _REASONS), None)
 
 
 @functools.lru_cache(app_metrics.MAXIMUM_METRICS)

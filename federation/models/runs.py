@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from federation.api import older_wording
+from federation.api import ending_words, older_wording, training_ending
 from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.models import app_metrics, divergence, round_history, stored_models, training_status
@@ -65,10 +65,17 @@ class Record:
         return INTERRUPTED if self.has_exited and was_started else self.training.phase
 
     @functools.cached_property
+    def divergence(self) -> training_ending.EndingNotice | None:
+        """How the loss has grown without bounds; None if it has not."""
+        if recorded := self.report.get("divergence"):  # of a reader that has dropped the metrics
+            return training_ending.EndingNotice.model_validate(recorded)
+        ending = training_status.read_ending(self.training.status)
+        return divergence.read(ending) or divergence.find(self._entries)
+
+    @property
     def diverged(self) -> str:
         """A sentence about a loss that has grown without bounds; empty if none has."""
-        recorded = str(self.report.get("divergence", ""))  # of a reader that has dropped the metrics
-        return recorded or divergence.in_message(self.message) or divergence.sentence(self._entries)
+        return ending_words.describe_notice(self.divergence) if self.divergence else ""
 
     @property
     def shown_state(self) -> str:

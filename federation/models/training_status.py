@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from federation.api import failures, meta, metric_directions, reasons
+from federation.api import failures, meta, metric_directions, older_wording, reasons, training_ending
 from federation.api import training as training_api
 from federation.models import app_metrics
 
@@ -106,19 +106,9 @@ def list_warnings(status: Status) -> list[str]:
     return [message for type_ in WARNINGS if (message := status.condition(type_).message)]
 
 
-def of_simulation(status: Status) -> Status:
-    """Return a status whose messages have the next steps of a simulation."""
-    changed = {
-        field: tuple(
-            entry.model_copy(update={"message": failures.for_simulation(entry.message)})
-            if entry.message
-            else entry
-            for entry in entries
-        )
-        for field, entries in (("conditions", status.conditions), ("clusters", status.clusters))
-        if entries
-    }
-    return status.model_copy(update=changed)
+def read_ending(status: Status) -> training_ending.Ending:
+    """Return the parts of the last message, also if an older hub has written only the sentence."""
+    return status.ending or older_wording.read_ending(message(status))
 
 
 def number(text: str) -> float:

@@ -214,12 +214,14 @@ class AssignmentStatus(_message.Message):
     def __init__(self, uid: _Optional[str] = ..., state: _Optional[_Union[AssignmentState, str]] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., log_tail: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class LogLines(_message.Message):
-    __slots__ = ("uid", "lines")
+    __slots__ = ("uid", "lines", "lacks_state")
     UID_FIELD_NUMBER: _ClassVar[int]
     LINES_FIELD_NUMBER: _ClassVar[int]
+    LACKS_STATE_FIELD_NUMBER: _ClassVar[int]
     uid: str
     lines: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, uid: _Optional[str] = ..., lines: _Optional[_Iterable[str]] = ...) -> None: ...
+    lacks_state: bool
+    def __init__(self, uid: _Optional[str] = ..., lines: _Optional[_Iterable[str]] = ..., lacks_state: _Optional[bool] = ...) -> None: ...
 
 class ServingStatus(_message.Message):
     __slots__ = ("namespace", "name", "state", "version", "message", "needs_evaluation", "answers", "baseline", "rejected", "needed")
@@ -684,7 +686,7 @@ class RoundMetrics(_message.Message):
     def __init__(self, round: _Optional[int] = ..., phase: _Optional[str] = ..., values: _Optional[_Mapping[str, float]] = ...) -> None: ...
 
 class TrainingFinished(_message.Message):
-    __slots__ = ("succeeded", "reason", "message", "model_uri", "model_sha256", "model_round", "log_tail")
+    __slots__ = ("succeeded", "reason", "message", "model_uri", "model_sha256", "model_round", "log_tail", "cause", "remedy", "notices")
     SUCCEEDED_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -692,6 +694,9 @@ class TrainingFinished(_message.Message):
     MODEL_SHA256_FIELD_NUMBER: _ClassVar[int]
     MODEL_ROUND_FIELD_NUMBER: _ClassVar[int]
     LOG_TAIL_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     succeeded: bool
     reason: str
     message: str
@@ -699,7 +704,18 @@ class TrainingFinished(_message.Message):
     model_sha256: str
     model_round: int
     log_tail: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, succeeded: _Optional[bool] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., model_uri: _Optional[str] = ..., model_sha256: _Optional[str] = ..., model_round: _Optional[int] = ..., log_tail: _Optional[_Iterable[str]] = ...) -> None: ...
+    cause: str
+    remedy: str
+    notices: _containers.RepeatedCompositeFieldContainer[EndingNotice]
+    def __init__(self, succeeded: _Optional[bool] = ..., reason: _Optional[str] = ..., message: _Optional[str] = ..., model_uri: _Optional[str] = ..., model_sha256: _Optional[str] = ..., model_round: _Optional[int] = ..., log_tail: _Optional[_Iterable[str]] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ..., notices: _Optional[_Iterable[_Union[EndingNotice, _Mapping]]] = ...) -> None: ...
+
+class EndingNotice(_message.Message):
+    __slots__ = ("reason", "details")
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    DETAILS_FIELD_NUMBER: _ClassVar[int]
+    reason: str
+    details: str
+    def __init__(self, reason: _Optional[str] = ..., details: _Optional[str] = ...) -> None: ...
 
 class AggregatorDirective(_message.Message):
     __slots__ = ("welcome", "roster", "stop", "rules", "models_in_use", "bundle")
@@ -1076,14 +1092,16 @@ class StateMark(_message.Message):
     def __init__(self, part: _Optional[str] = ..., before: _Optional[str] = ..., after: _Optional[str] = ...) -> None: ...
 
 class MessageError(_message.Message):
-    __slots__ = ("code", "reason", "has_reason")
+    __slots__ = ("code", "reason", "has_reason", "is_withheld")
     CODE_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     HAS_REASON_FIELD_NUMBER: _ClassVar[int]
+    IS_WITHHELD_FIELD_NUMBER: _ClassVar[int]
     code: int
     reason: str
     has_reason: bool
-    def __init__(self, code: _Optional[int] = ..., reason: _Optional[str] = ..., has_reason: _Optional[bool] = ...) -> None: ...
+    is_withheld: bool
+    def __init__(self, code: _Optional[int] = ..., reason: _Optional[str] = ..., has_reason: _Optional[bool] = ..., is_withheld: _Optional[bool] = ...) -> None: ...
 
 class Record(_message.Message):
     __slots__ = ("name", "arrays", "metrics", "config")

@@ -9,7 +9,7 @@ import difflib
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Any
 
-from federation.api import failures, reasons
+from federation.api import ending_words, older_wording, reasons
 from federation.api.reasons import TrainingPhase
 from federation.kube import errors, object_watch, round_history
 from federation.models import training_status
@@ -108,14 +108,21 @@ async def changes(session: Session, training: str) -> AsyncGenerator[Training, N
             yield Training({**current.resource, "status": {}}) if current.trains_again else current
 
 
+def _render_last_message(training: Training) -> str:
+    reason, restart = training_status.explanation(training.status).reason, ending_words.RESTART_BY_APPLY
+    if reason not in _OF_THE_APP:
+        return training.message
+    if training.status.ending is None:
+        return older_wording.replace_restart(training.message, restart)
+    return ending_words.render_on_hub(training.status.ending, reason, training.full_name, restart)
+
+
 def ending(session: Session, training: Training) -> list[str]:
     """Return lines that say how a training ended, and what to do next."""
     from federation.models.runs import Record  # it imports numpy, which a list of trainings does not need
 
     name = training.full_name
-    message = failure_report.headline_of(training.status) or training.message
-    if training_status.explanation(training.status).reason in _OF_THE_APP:
-        message = failures.replace_restart(message, "run `hanse apply` again")
+    message = failure_report.headline_of(training.status) or _render_last_message(training)
     lines = ["", f"{name}: {Record(training).shown_state}" + (f": {message}" if message else "")]
     if causes := failure_report.causes_in(training.status):
         lines += [*failure_report.lines(causes), ""]

@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from federation.api import failures
+from federation.models import simulation_advice
 from federation.system import durable
 
 FILE = "status.json"
@@ -75,13 +75,13 @@ class Writer:
         self._pending_write = None
         began = self._loop().time()
         document = {
-            "training": self._training,
-            "clusters": [self._clusters[name] for name in sorted(self._clusters)],
+            "training": simulation_advice.adapt_training(self._training),
+            "clusters": [
+                simulation_advice.adapt_cluster(self._clusters[name]) for name in sorted(self._clusters)
+            ],
         }
         with contextlib.suppress(OSError):
-            durable.replace(
-                self._file, failures.for_simulation(json.dumps(document, ensure_ascii=False)).encode()
-            )
+            durable.replace(self._file, json.dumps(document, ensure_ascii=False).encode())
         now = self._loop().time()
         self._not_before = now + max(INTERVAL_SECONDS, (now - began) / SHARE_OF_TIME)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from federation.api import failures, sentences
+from federation.api import ending_words, older_wording, sentences
 from hanse.results import outcomes
 from hanse.session.errors import Refused
 
@@ -29,7 +29,7 @@ def read(directory: Path, name: str, tail: int, on_line: Callable[[str, str], No
         except OSError as error:
             raise Refused(f"{log}: {error.strerror}; choose another process with --from") from error
         for line in lines[-tail:] if tail else lines:
-            on_line(log.stem, failures.for_simulation(line))
+            on_line(log.stem, older_wording.replace_restart(line, ending_words.RESTART_OF_SIMULATION))
 
 
 def _why_none(directory: Path) -> str:

@@ -77,7 +77,7 @@ def show(
     continuation: the command that continues an unfinished run.
     """
     console.print()
-    has_diverged = outcome.succeeded and bool(divergence.sentence(outcome.metrics))
+    has_diverged = outcome.succeeded and divergence.find(outcome.metrics) is not None
     style = "bold yellow" if has_diverged else "bold green" if outcome.succeeded else "bold red"
     state = divergence.WORD if has_diverged else outcome.state
     console.print(f"{outcome.training}: {state}", style=style, highlight=False, markup=False)

@@ -22,10 +22,11 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from federation.api import ending_words
 from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.apps.errors import AppError
-from federation.models import app_metrics, divergence, training_status
+from federation.models import app_metrics, training_status
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
 from federation.system import operating_system, scratch
@@ -347,8 +348,8 @@ def problems(sweep: Sweep) -> Iterator[tuple[str, str]]:
         )
         yield "logs", suggestions.command("logs", shlex.quote(record.run), "--tail", "20")
     for record in ended:
-        if record.shown_state != record.state:
-            yield "diverged", f"{record.notes.name}: {divergence.details(record.diverged)}"
+        if record.shown_state != record.state and record.divergence:
+            yield "diverged", f"{record.notes.name}: {ending_words.describe_divergence(record.divergence)}"
     for sentence in sweep.ranking.describe_left_out():
         yield "not ranked", sentence
     for sentence in sweep.ranking.describe_caveats():

@@ -186,7 +186,9 @@ class _Run:
         self._polls += 1
         self._fingerprint = fingerprint
         record = records.read(self.directory)
-        report = {**record.report, "divergence": record.diverged} if record.report else {}
+        report = dict(record.report)
+        if report and record.divergence:
+            report["divergence"] = record.divergence.stored()
         metrics = report.pop("metrics", None) or []
         if metrics:  # the list holds all runs, and ranks them by one round
             report["metrics"] = [entry for entry in metrics if entry["round"] == record.measured_round]

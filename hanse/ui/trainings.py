@@ -13,9 +13,9 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from federation.api import cluster as cluster_api
-from federation.api import failures, meta, reasons
+from federation.api import ending_words, failures, meta, older_wording, reasons
 from federation.api.training import ClusterStatus, RoundStatus
-from federation.models import app_metrics, runs, stored_models, training_status
+from federation.models import app_metrics, runs, simulation_advice, stored_models, training_status
 from federation.models.cards import Card
 from federation.models.runs import Record
 from federation.models.training_view import Training
@@ -52,7 +52,7 @@ class Entry:
         training = self.record.training
         if not self.place:
             return training
-        return Training({**training.resource, "status": training_status.of_simulation(training.status)})
+        return Training({**training.resource, "status": simulation_advice.adapt_status(training.status)})
 
     @functools.cached_property
     def keyed_record(self) -> Record:
@@ -83,7 +83,10 @@ def _ending(entry: Entry) -> tuple[str, str]:
     """Return the phase and the message that replace those of the status; empty texts if they hold."""
     record = entry.record
     if record.report:
-        return str(record.report.get("state", "")), str(record.report.get("message", ""))
+        message = str(record.report.get("message", ""))
+        if record.training.status.ending is None:
+            message = older_wording.replace_restart(message, ending_words.RESTART_OF_SIMULATION)
+        return str(record.report.get("state", "")), message
     if record.has_exited:
         return (
             runs.INTERRUPTED,
@@ -95,7 +98,7 @@ def _ending(entry: Entry) -> tuple[str, str]:
 def summary(entry: Entry) -> dict[str, Any]:
     """Return what each page shows of a training."""
     training, (phase, message) = entry.training, _ending(entry)
-    clusters = training.clusters
+    clusters, divergence = training.clusters, entry.record.divergence
     return {
         "key": entry.key,
         "name": training.full_name,
@@ -103,10 +106,12 @@ def summary(entry: Entry) -> dict[str, Any]:
         "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
         "divergence": entry.record.diverged,
+        "lossCourse": divergence.details if divergence else "",
+        "divergenceAdvice": ending_words.describe_divergence(divergence) if divergence else "",
         "hasNoise": entry.record.has_noise,
         "unevaluated": training_status.unevaluated(training.status),
         "headline": failure_report.headline_of(training.status),
-        "message": failures.for_simulation(message).partition("\n")[0] or training.message,
+        "message": message.partition("\n")[0] or training.message,
         "cause": next((cause.line() for cause in _causes(entry)), ""),
         "round": training.current_round,
         "rounds": training.total_rounds,

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from federation.api import failures
+from federation.api import ending_words, failures
 from hanse.results import live_status, outcomes
 from tests.fakes import histories
 
@@ -26,7 +26,7 @@ def write(parent: Path) -> dict[str, Path]:
         "message": f"Its owner must approve sha256:{histories.SHA256}.",
     }
     sentences = {
-        "Failed": f"The ClientApp failed; correct it, then {failures.restart_on_hub('lab/ward')}.",
+        "Failed": f"The ClientApp failed; correct it, then {ending_words.restart_on_hub('lab/ward')}.",
         "Waiting": f"1 of 4 needed clusters take part; waiting for {', '.join(SITES[:3])}.",
         "Completed": "All 10 rounds are done.",
     }

@@ -11,7 +11,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from federation.api import failures
+from federation.api import ending_words
 from hanse.partitions import schemes
 from hanse.scaffolding import projects
 from hanse.session.reporter import Reporter
@@ -143,8 +143,10 @@ def test_a_crash_keeps_the_variables_and_the_result_names_what_it_cannot(
     assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(2), abs=1e-12)
     assert "south: a restart of the ClientApp has reset self.price;" in run.stderr
     assert "context.state" not in run.stderr
-    assert run.report["message"].count(failures.NOT_EXACT) == 1
-    assert failures.NOT_EXACT in (tmp_path / "run/logs/aggregator.log").read_text()  # so a hub says it too
+    assert run.report["message"].count(ending_words.NOT_EXACT) == 1
+    assert (
+        ending_words.NOT_EXACT in (tmp_path / "run/logs/aggregator.log").read_text()
+    )  # so a hub says it too
     assert [file.read_text() for file in mine.glob("edges/*/results/lab/mine/files/calls.txt")] == ["3"] * 2
 
 

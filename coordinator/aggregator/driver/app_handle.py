@@ -145,7 +145,7 @@ class AppHandle:
 
     def raise_if_over(self) -> None:
         if (end := self._mailbox.early_end) is not None:
-            raise mailbox.TrainingOverError(end.reason, end.message)
+            raise mailbox.TrainingOverError(end.reason, end.message, end.remedy)
 
     def _send_event(self, event: events.Event) -> None:
         self._call(lambda: self._driver.handle(event))

@@ -120,9 +120,11 @@ class Driver:
                 self.mailbox.start_app()
             case instructions.AcceptRound():
                 self.mailbox.round_checked.set()
-            case instructions.AbandonBatch(batch_id, reason, message):
-                self.mailbox.abandon_batch(batch_id, reason, message)
-            case instructions.FailTraining(reason, message) | instructions.StopApp(reason, message):
+            case instructions.AbandonBatch(batch_id, reason, message, remedy):
+                self.mailbox.abandon_batch(batch_id, reason, message, remedy)
+            case instructions.FailTraining(reason, message, remedy):
+                self._end(reason, message, remedy)
+            case instructions.StopApp(reason, message):
                 self._end(reason, message)
 
     def _send(self, message_id: str, node: int) -> None:
@@ -143,10 +145,10 @@ class Driver:
             self._messages.discard_reply(message_id, node)
         log.info("reply discarded", message_id=message_id, node_id=node, reason=why)
 
-    def _end(self, reason: str, message: str) -> None:
+    def _end(self, reason: str, message: str, remedy: str = "") -> None:
         if self.mailbox.early_end is None:
             log.warning("training over", reason=reason, message=message)
-        self.mailbox.end(reason, message)
+        self.mailbox.end(reason, message, remedy)
         self._journal.stop_retrying()
 
     # -- What the app asks for -------------------------------------------------------------------

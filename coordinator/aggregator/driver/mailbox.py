@@ -22,10 +22,11 @@ class TrainingOverError(BaseException):
     It is not an Exception, so that an app that catches all exceptions does not delay the end.
     """
 
-    def __init__(self, reason: str, message: str) -> None:
+    def __init__(self, reason: str, message: str, remedy: str = "") -> None:
         super().__init__(message)
         self.reason = reason
         self.message = message
+        self.remedy = remedy
 
 
 class Mailbox:
@@ -63,15 +64,15 @@ class Mailbox:
         replies = self._awaited_batches.pop(batch_id, None)
         return None if replies is None or replies.done() else replies
 
-    def abandon_batch(self, batch_id: str, reason: str, message: str) -> None:
+    def abandon_batch(self, batch_id: str, reason: str, message: str, remedy: str = "") -> None:
         if replies := self.pop_waiter(batch_id):
-            replies.set_exception(TrainingOverError(reason, message))
+            replies.set_exception(TrainingOverError(reason, message, remedy))
 
-    def end(self, reason: str, message: str) -> None:
+    def end(self, reason: str, message: str, remedy: str = "") -> None:
         """End every wait of the app. The first reason stays."""
-        self.early_end = self.early_end or TrainingOverError(reason, message)
+        self.early_end = self.early_end or TrainingOverError(reason, message, remedy)
         if not self.app_may_start.done():
-            self.app_may_start.set_exception(TrainingOverError(reason, message))
+            self.app_may_start.set_exception(TrainingOverError(reason, message, remedy))
         for batch_id in list(self._awaited_batches):
-            self.abandon_batch(batch_id, reason, message)
+            self.abandon_batch(batch_id, reason, message, remedy)
         self.round_checked.set()

@@ -12,6 +12,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from coordinator.aggregator.rounds import events
+from federation.api import older_wording
 
 
 class Entry(pydantic.BaseModel):
@@ -109,6 +110,9 @@ class FailedReply(Entry):
     verdict: Literal["Failed"] = "Failed"
     code: int
     reason: str
+    is_withheld: bool = pydantic.Field(
+        default_factory=lambda fields: older_wording.withholds_cause(fields.get("reason", ""))
+    )
 
 
 class Outcome(Entry):
@@ -299,8 +303,8 @@ def verdict_of(verdict: events.Verdict) -> AcceptedReply | RefusedReply | Failed
             return AcceptedReply(examples=examples)
         case events.Refused(reason, message, array):
             return RefusedReply(reason=reason, message=message, array=array)
-        case events.Errored(code, reason):
-            return FailedReply(code=code, reason=reason)
+        case events.Errored(code, reason, is_withheld):
+            return FailedReply(code=code, reason=reason, is_withheld=is_withheld)
 
 
 def event_of(verdict: AcceptedReply | RefusedReply | FailedReply) -> events.Verdict:
@@ -311,4 +315,4 @@ def event_of(verdict: AcceptedReply | RefusedReply | FailedReply) -> events.Verd
         case RefusedReply():
             return events.Refused(verdict.reason, verdict.message, verdict.array)
         case FailedReply():
-            return events.Errored(verdict.code, verdict.reason)
+            return events.Errored(verdict.code, verdict.reason, verdict.is_withheld)

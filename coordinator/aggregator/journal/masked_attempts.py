@@ -19,7 +19,6 @@ from collections.abc import Sequence
 import pydantic
 
 from coordinator.aggregator.journal import entries
-from federation.api import release
 
 
 class Step(enum.StrEnum):
@@ -74,9 +73,7 @@ def _may_have_used_masks(
             continue
         if isinstance(entry.verdict, entries.RefusedReply):
             return True
-        if isinstance(entry.verdict, entries.FailedReply):
-            # A gate withholds the cause if the app has failed. Usually it has then masked nothing.
-            is_withheld = entry.verdict.reason.endswith(release.WITHHELD)
-            if was_retried or not is_withheld:
-                return True
+        # A gate withholds the cause if the app has failed. Usually it has then masked nothing.
+        if isinstance(entry.verdict, entries.FailedReply) and (was_retried or not entry.verdict.is_withheld):
+            return True
     return False

@@ -21,7 +21,6 @@ from coordinator.aggregator.journal import entries, masked_attempts, replay
 from coordinator.aggregator.masked import rounding, shared_noise, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
 from coordinator.aggregator.serverapp import grid, observer
-from federation.api import failures as api_failures
 from federation.api import gate_terms, reasons
 from federation.api import sentences as api_sentences
 from federation.flower import messages as flower_messages
@@ -123,9 +122,10 @@ class MaskedGrid(grid.HanseGrid):
         """The attempt in which the training has ended, for a retry."""
         return None if self._attempt is None else self._attempt.recorded
 
-    def describe_failed_attempt(self) -> list[str]:
-        """Return a sentence if a retry cannot repeat the round in which the training has failed."""
-        return [api_failures.ROUND_IS_FINAL] if self._attempt is not None and self._attempt.is_final else []
+    @property
+    def is_round_final(self) -> bool:
+        """Whether a retry cannot repeat the round in which the training has failed."""
+        return self._attempt is not None and self._attempt.is_final
 
     def _check_strategy(self, strategy: object) -> None:
         strategies.check(strategy)

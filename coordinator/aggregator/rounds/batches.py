@@ -21,7 +21,7 @@ from coordinator.aggregator.rounds import (
 )
 from coordinator.aggregator.rounds.instructions import WhyDiscarded
 from coordinator.aggregator.rounds.transitions import MessageFact, RunFact
-from federation.api import failures, reasons, release, training
+from federation.api import reasons, release, training
 
 # Settled messages are remembered, to distinguish duplicate and late replies from unknown ones. Each needs
 # about two kilobytes, so small trainings remember only the last 50 rounds. The maximum is enough for five
@@ -140,10 +140,10 @@ class Batches(records.Ledger):
             return False
         whys = [(node.name, node.why or "never connected") for node in missing]
         is_fault_of_app = any(node.removal[0] == reasons.ClusterReason.APP_NOT_LOADABLE for node in missing)
-        message = sentences.too_few(
+        problem = sentences.too_few(
             batch.round, self.training, able, batch.rules.quorum, whys, is_fault_of_app=is_fault_of_app
         )
-        self._fail(reasons.TrainingReason.QUORUM_LOST, message)
+        self._fail(reasons.TrainingReason.QUORUM_LOST, problem)
         return True
 
     def _offer(self, message: records.MessageRecord) -> None:
@@ -269,7 +269,7 @@ class Batches(records.Ledger):
         if violation.blocks:
             self._blocked[batch_id] = dataclasses.replace(violation, message=message)
         else:
-            self._fail(violation.reason, f"{message}, then {failures.restart_on_hub(self.training)}")
+            self._fail(violation.reason, sentences.Problem(message, violation.remedy))
         return False
 
     def _extend_deadline(self, batch: records.BatchRecord) -> bool:
@@ -345,23 +345,23 @@ class Batches(records.Ledger):
             for message in oldest.messages:
                 del self._messages[message.message_id]
 
-    def _fail(self, reason: reasons.TrainingReason, message: str) -> None:
+    def _fail(self, reason: reasons.TrainingReason, problem: sentences.Problem) -> None:
         self._step_run(RunFact.QUORUM_MISSED)
-        self._abandon_all(reason, message)
-        self._emit(instructions.FailTraining(reason, message))
+        self._abandon_all(reason, problem.cause, problem.remedy)
+        self._emit(instructions.FailTraining(reason, problem.cause, problem.remedy))
 
-    def _abandon_all(self, reason: str, message: str) -> None:
-        if self._end == ("", ""):
-            self._end = (reason, message)
+    def _abandon_all(self, reason: str, message: str, remedy: str = "") -> None:
+        if not any(self._end):
+            self._end = (reason, message, remedy)
         for batch in list(self._open_batches.values()):
-            self._abandon(batch, reason, message)
+            self._abandon(batch, reason, message, remedy)
 
-    def _abandon(self, batch: records.BatchRecord, reason: str, message: str) -> None:
+    def _abandon(self, batch: records.BatchRecord, reason: str, message: str, remedy: str) -> None:
         for left in batch.messages:
             self._node(left.node).open.pop(left.message_id, None)
             if left.is_open:
                 self._step_message(left, MessageFact.BATCH_CLOSED)
-        self._emit(instructions.AbandonBatch(batch.batch_id, reason, message))
+        self._emit(instructions.AbandonBatch(batch.batch_id, reason, message, remedy))
         self._retire(batch)
 
     # -- Messages ---------------------------------------------------------------------------------

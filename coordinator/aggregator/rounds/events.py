@@ -63,6 +63,8 @@ class Errored:
 
     code: int
     reason: str
+    is_withheld: bool = False
+    """A gate hides the cause, because it may depend on the data."""
 
 
 Verdict = Accepted | Refused | Errored

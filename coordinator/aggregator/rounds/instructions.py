@@ -152,6 +152,7 @@ class AbandonBatch:
     batch_id: str
     reason: str
     message: str
+    remedy: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -197,10 +198,11 @@ class WakeAt:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class FailTraining:
-    """The training cannot continue: QuorumNotReached or QuorumLost, and a sentence with the next step."""
+    """The training cannot continue. message: the cause. remedy: what to change before it runs again."""
 
     reason: reasons.TrainingReason
     message: str
+    remedy: str
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

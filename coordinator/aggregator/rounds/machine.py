@@ -359,7 +359,7 @@ class RoundMachine(batches.Batches):
             self._emit(instructions.StartApp())
 
     def _fail_start(self, waited: float | None) -> None:
-        message = sentences.quorum_not_reached(
+        problem = sentences.quorum_not_reached(
             self.training,
             self._connected_count,
             self._expected_count,
@@ -367,7 +367,7 @@ class RoundMachine(batches.Batches):
             self._list_absences(),
             waited,
         )
-        self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
+        self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, problem)
 
     def _compute_start_check(self) -> float | None:
         if self._run is not transitions.Run.GATHERING:
@@ -400,13 +400,13 @@ class RoundMachine(batches.Batches):
         nobody_to_come = self._expected_count < self._rules.quorum
         over = nobody_to_come if deadline is None else waited >= deadline
         if listing.is_asked_repeatedly and over:
-            message = sentences.still_asking(
+            problem = sentences.still_asking(
                 self.training,
                 waited,
                 [node.name for node in self._list_nodes() if node.state is transitions.Node.CONNECTED],
                 self._list_absences(),
             )
-            self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, message)
+            self._fail(reasons.TrainingReason.QUORUM_NOT_REACHED, problem)
 
     # -- Time -------------------------------------------------------------------------------------
 

@@ -233,7 +233,7 @@ class Ledger:
         self._rules = rules
         self._now = now
         self._run = transitions.Run.GATHERING if resumes_in is None else transitions.Run.RESUMING
-        self._end: tuple[str, str] = ("", "")  # why the run ended
+        self._end = ("", "", "")  # why the run ended: reason, message and remedy
         self._nodes: dict[int, NodeRecord] = {}
         # With these two, a connecting client costs the same among ten clients and among thousands.
         self._node_counts: collections.Counter[transitions.Node] = collections.Counter()

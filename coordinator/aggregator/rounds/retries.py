@@ -34,7 +34,7 @@ def may_help(
 ) -> bool:
     """Whether an error may be transient, and its message may have another attempt."""
     # A gate names a refusal that lasts, such as a spent budget. It only hides the failures of an app.
-    is_refusal = error.code == release.STOPPED_CODE and not error.reason.endswith(release.WITHHELD)
+    is_refusal = error.code == release.STOPPED_CODE and not error.is_withheld
     batch = message.batch
     has_quorum = batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
     return has_quorum and not is_refusal and node.has_trained and message.retries < rules.maximum_retries

@@ -13,7 +13,7 @@ from fractions import Fraction
 from typing import Any
 
 from coordinator.aggregator.rounds import sentences
-from federation.api import failures, reasons, training
+from federation.api import reasons, training
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -119,7 +119,7 @@ class Tally:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Violation:
-    """A rule that a round does not meet. message: the facts and the next step.
+    """A rule that a round does not meet. message: the facts. remedy: the step after a failure.
 
     blocks: the round waits until it meets the rule, for example after a change of the manifest. Otherwise the
         training fails.
@@ -127,11 +127,12 @@ class Violation:
 
     reason: reasons.TrainingReason
     message: str
+    remedy: str = ""
     blocks: bool = False
 
 
 _REMEDIES = {
-    reasons.TrainingReason.CLIENT_APP_FAILED: failures.CORRECT_THE_CLIENT_APP,
+    reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",
     reasons.TrainingReason.DEADLINE_EXCEEDED: "raise spec.round.deadlineSeconds",
     reasons.TrainingReason.QUORUM_LOST: (
         "check these clusters, or lower spec.clusters.minimum or spec.round.minimumFraction"
@@ -151,7 +152,7 @@ def quorum_lost(rules: RoundRules, tally: Tally) -> Violation | None:
     )
     missing = sorted((failure.cluster, failure.why) for failure in tally.failures)
     facts = sentences.quorum_lost(tally.reported, tally.recipients, needed, missing, tally.pending)
-    return Violation(reason, f"{facts}; {_REMEDIES[reason]}")
+    return Violation(reason, facts, _REMEDIES[reason])
 
 
 CHECKS: tuple[Callable[[RoundRules, Tally], Violation | None], ...] = (quorum_lost,)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 from federation.api import sentences
-from federation.api.failures import restart_on_hub
 
 # A condition's message may be long, but a thousand names are too many to read.
 MAXIMUM_NAMES = 8
@@ -75,6 +75,13 @@ def gathering(training: str, connected: int, expected: int, quorum: int, missing
     )
 
 
+class Problem(NamedTuple):
+    """Why a training fails, and what to change before it runs again."""
+
+    cause: str
+    remedy: str
+
+
 def quorum_not_reached(
     training: str,
     connected: int,
@@ -82,7 +89,7 @@ def quorum_not_reached(
     quorum: int,
     missing: Sequence[tuple[str, str]],
     waited: float | None,
-) -> str:
+) -> Problem:
     when = "" if waited is None else f" after {measured_seconds(waited)}"
     if waited is None:
         head = f"{training} cannot start: {clusters(expected)} can take part, quorum is {quorum}"
@@ -95,20 +102,19 @@ def quorum_not_reached(
     remedy = "let more clusters join, or lower spec.clusters.minimum"
     if quorum == 1:
         remedy = "remove the cause at a cluster, or let another one join"
-    return f"{head}{tail}; {remedy}, then {restart_on_hub(training)}"
+    return Problem(f"{head}{tail}", remedy)
 
 
 def still_asking(
     training: str, waited: float, connected: Sequence[str], missing: Sequence[tuple[str, str]]
-) -> str:
+) -> Problem:
     """Return that the app waits for more clusters than there are."""
     listed = f" ({names(connected)})" if connected else ""
     missing_note = f", missing {names_with_reasons(missing)}" if missing else ""
-    return (
+    return Problem(
         f"{training}: for {measured_seconds(waited)} the app has requested clusters without sending them a "
-        f"message, so it waits for more than the {len(connected)} connected{listed}{missing_note}; "
-        "lower what the app asks for "
-        f"(min_available_nodes), or let more clusters join, then {restart_on_hub(training)}"
+        f"message, so it waits for more than the {len(connected)} connected{listed}{missing_note}",
+        "lower what the app asks for (min_available_nodes), or let more clusters join",
     )
 
 
@@ -173,13 +179,11 @@ def too_few(
     missing: Sequence[tuple[str, str]],
     *,
     is_fault_of_app: bool = False,
-) -> str:
+) -> Problem:
     remedy = "correct the app" if is_fault_of_app else "see to these clusters, or lower spec.clusters.minimum"
     missing_note = f", missing {names_with_reasons(missing)}" if missing else ""
-    return (
-        f"{round_of(round_, training)}: {clusters(able)} can take part, "
-        f"quorum is {quorum}{missing_note}; {remedy}, then {restart_on_hub(training)}"
-    )
+    cause = f"{round_of(round_, training)}: {clusters(able)} can take part, quorum is {quorum}{missing_note}"
+    return Problem(cause, remedy)
 
 
 def _head(round_: int) -> str:

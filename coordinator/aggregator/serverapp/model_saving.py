@@ -112,15 +112,14 @@ class ModelSaver:
         If the training has succeeded or was stopped, this waits for the store without a time limit.
         """
         if left_out := self._progress.recorder.left_out:
-            finished = _append_sentence(finished, left_out)
+            finished = finished.with_sentences(left_out)
         if not arrays:
             if not self._has_files():
-                return _append_sentence(
-                    finished,
+                return finished.with_sentences(
                     "The ServerApp made no arrays, so there is no model. `hanse logs` shows what it printed.",
                 )
-            finished = _append_sentence(
-                finished, "The ServerApp made no arrays, so the model has only its files."
+            finished = finished.with_sentences(
+                "The ServerApp made no arrays, so the model has only its files."
             )
             arrays = ArrayRecord()
         self._progress.pin_round(number)
@@ -171,16 +170,16 @@ class ModelSaver:
             if waits and not isinstance(error, ValueError):
                 raise self._explain_wait(error) from error
             log.exception("model not stored")
-            without = _append_sentence(
-                finished, f"The model could not be stored in {self._store_name}: {error}."
+            without = finished.with_sentences(
+                f"The model could not be stored in {self._store_name}: {error}."
             )
             if not finished.succeeded:
-                return _append_sentence(without, "The journal keeps the finished rounds.")
+                return without.with_sentences("The journal keeps the finished rounds.")
             reason = reasons.TrainingReason.SERVER_APP_FAILED
             return dataclasses.replace(without, succeeded=False, reason=reason)
         self._delete_older_models(place, None if finished.succeeded else number)
         if about_files := self._about_files or files.about_left_out():
-            finished = _append_sentence(finished, about_files)
+            finished = finished.with_sentences(about_files)
         return dataclasses.replace(
             finished,
             model_uri=f"{model_store.training_url(self._store_name, config.namespace, config.name)}/{place}",
@@ -316,7 +315,3 @@ def _waits(finished: final_report.Finished, attempt: int) -> bool:
     if finished.outcome is final_report.Outcome.FAILED:
         return attempt < RETRIES_AFTER_FAILURE
     return finished.outcome is not final_report.Outcome.PAUSED
-
-
-def _append_sentence(finished: final_report.Finished, sentence: str) -> final_report.Finished:
-    return dataclasses.replace(finished, message=f"{finished.message} {sentence}")

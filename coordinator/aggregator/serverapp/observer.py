@@ -239,7 +239,7 @@ class TrainingObserver:
         """A round of the older API has its replies. An exception here would look like a failed client."""
         for failure in failures:
             if isinstance(failure, mailbox.TrainingOverError):
-                raise mailbox.TrainingOverError(failure.reason, failure.message)
+                raise mailbox.TrainingOverError(failure.reason, failure.message, failure.remedy)
         self._has_no_examples = {getattr(result[1], "num_examples", 1) for result in results} == {0}
         if not self._is_replaying():
             self._driver.check_round(

@@ -34,7 +34,7 @@ def with_verdict(
     if finished is not None and finished.outcome is final_report.Outcome.STOPPED and not training.spec.stop:
         # The deadline was raised after the order, and before the status could show it.
         reason = Reason.ACTIVE_DEADLINE_EXCEEDED if progress.round else Reason.PRE_RUNNING_DEADLINE_EXCEEDED
-        return dataclasses.replace(training, overdue=snapshot.Problem(reason, finished.message))
+        return dataclasses.replace(training, overdue=snapshot.Problem(reason, finished.render()))
     passed = [deadline for deadline in _deadlines(training, progress.round, now) if deadline[0] <= now]
     if not passed:
         return training

@@ -17,6 +17,7 @@ from coordinator.aggregator.rounds import round_rules
 from coordinator.operator.planning import (
     clients,
     deadlines,
+    last_message,
     obstacles,
     prerequisites,
     quorums,
@@ -90,7 +91,7 @@ class DesiredState:
     rules: round_rules.RoundRules
     quorum: quorums.Quorum
     clients: clients.Clients
-    failure: snapshot.Problem | None = None
+    failure: last_message.LastMessage | None = None
     stopped: bool = False
     stop: Stop | None = None
     recheck_at: float | None = None
@@ -118,10 +119,8 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     assigns_clusters = stage in _ASSIGNING_STAGES or keeps_suspended_clients(snap, stage)
     finished = snap.aggregator.progress.finished
     succeeded = finished is not None and finished.succeeded
-    if stage is Stage.ENDED and failure is None and not succeeded:
-        failure = snap.training.overdue
-    if failure is not None:
-        failure = retries.with_advice(snap, failure)
+    if stage is Stage.ENDED and failure is None and not succeeded and (overdue := snap.training.overdue):
+        failure = last_message.describe_failure(snap, final_report.build(overdue.reason, overdue.message))
     obstacle = obstacles.find(snap, memberships, has_quorum=quorum.is_reached) if stage in ACTIVE else None
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
     settings = clients.resolve(snap)
@@ -152,7 +151,7 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     )
 
 
-def _find_failure(snap: snapshot.Snapshot) -> snapshot.Problem | None:
+def _find_failure(snap: snapshot.Snapshot) -> last_message.LastMessage | None:
     """Return how the training failed, if the aggregator reported that or ended without a report.
 
     An end that was requested is not a failure.
@@ -162,11 +161,12 @@ def _find_failure(snap: snapshot.Snapshot) -> snapshot.Problem | None:
     if finished is not None:
         if finished.outcome is not final_report.Outcome.FAILED:
             return None
-        return _append_log_tail(finished.reason, finished.message, finished.log_tail)
+        return last_message.describe_failure(snap, finished)
     if aggregator.exit is not None and not snap.training.spec.suspend and not snap.training.must_stop:
         how = aggregator.exit.description.rstrip(".")
         message = f"The aggregator ended without a result: {how}. Its last log lines have the cause."
-        return _append_log_tail(Reason.SERVER_APP_EXITED, message, aggregator.exit.log_tail)
+        exited = final_report.build(Reason.SERVER_APP_EXITED, message, aggregator.exit.log_tail)
+        return last_message.describe_failure(snap, exited)
     return None
 
 
@@ -198,7 +198,7 @@ def _compute_start_grace_end(
 def _decide_stage(
     snap: snapshot.Snapshot,
     quorum: quorums.Quorum,
-    failure: snapshot.Problem | None,
+    failure: last_message.LastMessage | None,
     grace_ends: float | None,
 ) -> Stage:
     training, aggregator = snap.training, snap.aggregator
@@ -236,7 +236,7 @@ def _build_retry_assignments(
     snap: snapshot.Snapshot,
     memberships: tuple[selection.Membership, ...],
     settings: clients.Clients,
-    failure: snapshot.Problem | None,
+    failure: last_message.LastMessage | None,
 ) -> dict[str, assignments.Assignment]:
     """Return the assignments with which the clients of a failed training keep their saved state."""
     training = snap.training
@@ -451,7 +451,3 @@ def _compute_recheck_time(
         if (overdue_at := selection.compute_pause_time(cluster, snap)) is not None:
             moments.append(overdue_at)
     return min((moment for moment in moments if moment > snap.now), default=None)
-
-
-def _append_log_tail(reason: str, message: str, tail: tuple[str, ...]) -> snapshot.Problem:
-    return snapshot.Problem(reason, "\n".join((message, *tail)) if tail else message)

@@ -26,7 +26,6 @@ State = reasons.ClusterState
 Reason = reasons.ClusterReason
 TrainingReason = reasons.TrainingReason
 
-RESUME_NOTE = "The round resumes when they are back. "
 
 _TEMPORARY_REASONS = frozenset({Reason.NOT_CONNECTED, Reason.NOT_ACCEPTED, Reason.TOO_MANY_TRAININGS})
 
@@ -104,7 +103,7 @@ def _explain_loss(
         if (membership.assigned or membership.state is State.LEFT) and membership.cluster not in agreed
     ]
     missing = f"; missing: {_join_names(unavailable)}" if unavailable else ""
-    resume_note = "" if snap.aggregator.progress.finished else RESUME_NOTE
+    resume_note = "" if snap.aggregator.progress.finished else "The round resumes when they are back. "
     return TrainingReason.QUORUM_LOST, f"{count}{missing}. {resume_note}See their entries below."
 
 

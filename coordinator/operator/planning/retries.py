@@ -9,24 +9,13 @@ can continue. Version 0.6.0 wrote none, and has deleted the journal's arrays and
 
 from __future__ import annotations
 
-from coordinator.operator.planning import older_aggregators, runs, snapshot
-from federation.api import conditions, failures, meta, reasons
+from coordinator.operator.planning import runs, snapshot
+from federation.api import conditions, meta, reasons
 from federation.api import training as training_api
 from federation.models import training_status
 
 Condition = reasons.TrainingCondition
 Reason = reasons.TrainingReason
-
-_OF_THE_APP = frozenset(
-    {
-        Reason.APP_NOT_LOADABLE,
-        Reason.CLIENT_APP_FAILED,
-        Reason.NO_CLUSTER_ASKED,
-        Reason.SERVER_APP_EXITED,
-        Reason.SERVER_APP_FAILED,
-    }
-)
-"""Failures whose cause may be in the app. A retry cannot change the app."""
 
 _LASTING_CONDITIONS = frozenset({Condition.ACCEPTED, Condition.DIVERGED, Condition.EVALUATED})
 
@@ -68,33 +57,6 @@ def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
     return highest or None
 
 
-def with_advice(snap: snapshot.Snapshot, failure: snapshot.Problem) -> snapshot.Problem:
-    """Return a failure whose sentence names the retry before any step that deletes the training."""
-    if failures.ROUND_IS_FINAL in failure.message:
-        return failure
-    if not is_possible(snap) or failure.reason == Reason.JOURNAL_GONE:
-        return failure
-    training, is_of_app = snap.training, failure.reason in _OF_THE_APP
-    number = max(snap.aggregator.progress.round, training.status.current_round)
-    place = f" in round {number}" if number else ""
-    step = f"continue{place} with `hanse trainings retry {training.namespace}/{training.name}`"
-    sentence, newline, details = failure.message.partition("\n")
-    cause, restart_advice = failures.split_restart_advice(sentence)
-    if not restart_advice and number < (2 if is_of_app else 1):
-        return failure
-    if is_of_app:
-        sentence = f"{cause} If the cause is outside the app, remove it, and {step}."
-        if restart_advice:
-            sentence += f" Otherwise {restart_advice}"
-    elif restart_advice:
-        sentence = failures.replace_restart(sentence, step)
-    else:
-        sentence = f"{sentence} When the cause is removed, {step}."
-    if number > 1 and older_aggregators.may_have_dropped_journal(snap):
-        sentence += f" {older_aggregators.RETRY_CAVEAT}"
-    return snapshot.Problem(failure.reason, f"{sentence}{newline}{details}")
-
-
 def has_worked(entry: training_api.ClusterStatus) -> bool:
     """Return whether a cluster's client may have saved state. A restarted aggregator knows only a part."""
     has_signs = entry.round or entry.last_update_at or entry.bytes_down or entry.examples is not None
@@ -123,6 +85,7 @@ def next_status(training: snapshot.Training, now: float) -> training_api.Federat
                 *map(meta.Condition.model_validate, conditions.merge((), waits, training.generation, now)),
             ),
             "completed_at": None,
+            "ending": None,
             "clusters": tuple(
                 entry.model_copy(update=asked_again) for entry in status.clusters if has_worked(entry)
             ),

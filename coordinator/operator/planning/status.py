@@ -12,6 +12,7 @@ from coordinator.aggregator import hub_messages
 from coordinator.operator.planning import (
     clients,
     desired,
+    last_message,
     obstacles,
     older_aggregators,
     prerequisites,
@@ -21,7 +22,15 @@ from coordinator.operator.planning import (
     selection,
     snapshot,
 )
-from federation.api import conditions, failures, meta, reasons, sentences
+from federation.api import (
+    conditions,
+    ending_words,
+    failures,
+    meta,
+    reasons,
+    sentences,
+    training_ending,
+)
 from federation.api import training as training_api
 from federation.models import training_status
 
@@ -94,6 +103,7 @@ def render(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Status:
         conditions=(*_merged(training, _common(now_phase, own_conditions), snap.now), *own_conditions),
         started_at=started_at,
         completed_at=now if plan.stage is desired.Stage.ENDED else None,
+        ending=_ending(snap, plan),
         round=counters,
         clusters=_each_traceback_once(
             [_cluster(membership, snap, plan) for membership in _listed(plan.members)]
@@ -151,7 +161,7 @@ def _next_run_blocked(training: snapshot.Training) -> list[dict[str, Any]]:
     message = (
         f"The spec has changed, but no new run begins: the rounds before {training.status.current_round} are "
         f"only in the failed run's journal. To continue them, undo the change, and run `hanse trainings "
-        f"retry {name}`. To discard them, {failures.restart_on_hub(name)}."
+        f"retry {name}`. To discard them, {ending_words.restart_on_hub(name)}."
     )
     return [conditions.condition(Condition.BLOCKED, True, Reason.ROUNDS_NOT_STORED, message)]
 
@@ -291,7 +301,6 @@ def _common(phase: Phase, entries: tuple[meta.Condition, ...]) -> list[dict[str,
 
 def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dict[str, Any]]:
     app = snap.training.app
-    finished = snap.aggregator.progress.finished
     problem = app if isinstance(app, snapshot.Problem) else app.trouble
     verdict = problem or snapshot.Problem(Reason.VALID, "The manifest is valid and the app is readable.")
     ended = plan.stage is desired.Stage.ENDED
@@ -300,9 +309,8 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
     if ended and not completed:
         reason, message = Reason.ENDED_EARLY, "The training ended before its last round."
     elif completed:
-        reason = (finished.reason if finished else "") or Reason.ALL_ROUNDS_DONE
-        message = (finished.message if finished else "") or "All rounds are done and the model is stored."
-        message += _too_late(snap, plan)
+        completion = last_message.describe_completion(snap, plan.rules.rounds)
+        reason, message = completion.reason, completion.message
     else:
         reason, message = Reason.ROUNDS_REMAINING, "Some rounds are not done yet."
     failure = plan.failure or snapshot.Problem(Reason.NOT_FAILED, "The training has not failed.")
@@ -420,18 +428,10 @@ def _with_tracked(snap: snapshot.Snapshot) -> Status:
     return status.model_copy(update={"conditions": (*other_conditions, *merged)})
 
 
-def _too_late(snap: snapshot.Snapshot, plan: desired.DesiredState) -> str:
-    """Return a message if more rounds were requested after the last one was over; empty if that
-    is not known.
-    """
-    played, requested_rounds = snap.aggregator.progress.rounds_total, plan.rules.rounds
-    if not played or requested_rounds <= played:
-        return ""
-    return (
-        f" spec.strategy.rounds was raised to {requested_rounds} too late; "
-        "create another FederatedTraining to train "
-        "longer."
-    )
+def _ending(snap: snapshot.Snapshot, plan: desired.DesiredState) -> training_ending.Ending | None:
+    if plan.stage is not desired.Stage.ENDED or plan.stopped:
+        return None
+    return (plan.failure or last_message.describe_completion(snap, plan.rules.rounds)).ending
 
 
 def _diverged(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
@@ -455,14 +455,16 @@ def _quorum(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[bool, 
     existing condition.
     """
     previous = snap.training.status.condition(Condition.QUORUM_REACHED)
-    if plan.stage is desired.Stage.ENDED and not snap.aggregator.progress.clusters and previous.type:
+    progress, has_ended = snap.aggregator.progress, plan.stage is desired.Stage.ENDED
+    if has_ended and not progress.clusters and previous.type:
         is_reached, reason, message = previous.status == "True", previous.reason, previous.message
+        knows_end = False
     else:
         is_reached, reason, message = plan.quorum.is_reached, plan.quorum.reason, plan.quorum.message
-    if plan.stage is desired.Stage.ENDED and reason == Reason.WAITING_FOR_CLUSTERS:
+        knows_end = progress.finished is not None
+    promises_more = reason == Reason.WAITING_FOR_CLUSTERS or (reason == Reason.QUORUM_LOST and not knows_end)
+    if has_ended and promises_more:
         message = "Too few clusters took part when the training ended."
-    elif plan.stage is desired.Stage.ENDED:
-        message = message.replace(quorums.RESUME_NOTE, "")  # of the condition before the end
     return is_reached, reason, message
 
 

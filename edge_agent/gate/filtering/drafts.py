@@ -52,10 +52,13 @@ def make_reply_header(message: pb.MessageHeader) -> pb.MessageHeader:
 
 def draft_error(message: pb.MessageHeader, error: Exception) -> Draft:
     """Return the error reply that leaves in place of a stopped one."""
-    cause = str(error) if isinstance(error, replies.Refused) else WITHHELD
+    is_withheld = not isinstance(error, replies.Refused)
+    cause = WITHHELD if is_withheld else str(error)
     header = make_reply_header(message)
     reason = f"the gate stopped the reply: {cause}"
-    header.error.CopyFrom(pb.MessageError(code=api.STOPPED_CODE, reason=reason, has_reason=True))
+    header.error.CopyFrom(
+        pb.MessageError(code=api.STOPPED_CODE, reason=reason, has_reason=True, is_withheld=is_withheld)
+    )
     return Draft(header)
 
 

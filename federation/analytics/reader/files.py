@@ -34,7 +34,7 @@ class Content:
 
     columns, signs, is_plain: for each name of the layout's header.
 
-    left_out: sentences about the parts of the file that are no data.
+    left_out, anonymous_left_out: sentences about the parts of the file that are no data; see `Layout`.
     is_plain: each number of the column is written as programs write it, and no cell has blanks around it.
     padded: for each column, its whole numbers with a leading zero. gap_words: its words such as NA.
     is_regular, has_value: which reader has split the file, and which of its rows are not empty.
@@ -43,6 +43,7 @@ class Content:
     columns: list[cells.Column]
     signs: list[set[str]]
     left_out: list[str]
+    anonymous_left_out: list[str]
     is_plain: list[bool]
     is_regular: bool
     has_value: npt.NDArray[np.bool_]
@@ -125,6 +126,7 @@ def _content(
         columns,
         [parser.signs for parser in parsers],
         row_reader.left_out(how, totals or ()),
+        row_reader.left_out(how, totals or (), names_sheet=False),
         [parser.is_plain for parser in parsers],
         is_regular,
         has_value,

@@ -88,9 +88,10 @@ def chunks(
     return _chunked(_records(path, how, on_summary=on_summary), _CACHED_ROWS)
 
 
-def left_out(how: Layout, totals: Collection[object]) -> list[str]:
+def left_out(how: Layout, totals: Collection[object], *, names_sheet: bool = True) -> list[str]:
     """Return a sentence for each part of a file that is no data. totals: what `on_summary` has received."""
-    return [*how.left_out, "totals at the end are not used"] if totals else list(how.left_out)
+    of_layout = how.left_out if names_sheet else how.anonymous_left_out
+    return [*of_layout, "totals at the end are not used"] if totals else list(of_layout)
 
 
 def text_counts(

@@ -12,7 +12,6 @@ import gzip
 import io
 import itertools
 import mmap
-import re
 import zipfile
 import zlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -54,6 +53,7 @@ class Layout:
     lines_above: how many lines are above the first row of data.
     typed: the positions of columns that the file stores as numbers.
     left_out: sentences about the parts of the file that are not read as data. They quote no cell.
+    anonymous_left_out: the same without the name of a sheet, which may be a person's.
     units: the cells of the row of units below the header, if there is one.
     codebooks: see `statistics_files.Content`.
     json_keys: of JSON Lines, the key of each column; empty for any other file.
@@ -69,6 +69,7 @@ class Layout:
     units: tuple[str, ...] = ()
     codebooks: Mapping[int, Mapping[str, float]] = dataclasses.field(default_factory=dict, compare=False)
     json_keys: tuple[str, ...] = ()
+    anonymous_left_out: tuple[str, ...] = ()
 
     @property
     def has_only_data(self) -> bool:
@@ -142,7 +143,7 @@ def _csv_layout(start: Layout, sample: Sequence[str], columns: Sequence[str]) ->
 def _with_header(start: Layout, header: Sequence[str], sample: Sequence[Row], index: int) -> Layout:
     """Complete a layout whose header is the row of the sample with this index."""
     (line, _), *below = sample[index:]
-    left_out = list(start.left_out)
+    left_out = []
     if any(not values[0].lower().startswith(("sep=", "```")) for _, values in sample[:index]):
         left_out.append(f"the header is in row {line}, and what is above it is not used")
     if len(below) > 1 and _has_units(below[0][1], [values for _, values in below[1 : 1 + _COMPARED_ROWS]]):
@@ -150,7 +151,13 @@ def _with_header(start: Layout, header: Sequence[str], sample: Sequence[Row], in
         start = dataclasses.replace(start, units=tuple(units))
         left_out.append(f"row {line} is taken for units, and is not used")
     names = _names(header[: _width(header)])
-    return dataclasses.replace(start, header=names, lines_above=line, left_out=tuple(left_out))
+    return dataclasses.replace(
+        start,
+        header=names,
+        lines_above=line,
+        left_out=(*start.left_out, *left_out),
+        anonymous_left_out=(*start.anonymous_left_out, *left_out),
+    )
 
 
 def rows(path: Path, how: Layout) -> Iterator[Row]:
@@ -260,16 +267,15 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
             f"{title} has no row with the names of its columns above the data in its largest sheet; add one"
         )
     other_sheets = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
-    left_out = (
-        (f"its largest sheet, {sheet.name}, is read, and {other_sheets}",) if sheet.other_sheets else ()
-    )
     # With a semicolon as the separator, the text 1.250 alone does not show its decimal mark.
-    start = Layout(title, WORKBOOK, ";", typed=sheet.typed, left_out=left_out)
+    start = Layout(title, WORKBOOK, ";", typed=sheet.typed)
+    if sheet.other_sheets:
+        start = dataclasses.replace(
+            start,
+            left_out=(f"its largest sheet, {sheet.name}, is read, and {other_sheets}",),
+            anonymous_left_out=(f"its largest sheet is read, and {other_sheets}",),
+        )
     return _with_header(start, sample[index][1], sample, index)
-
-
-def without_sheet_name(left_out: str) -> str:
-    return re.sub(r"(?s)largest sheet, .*, is read", "largest sheet is read", left_out)
 
 
 def _sheet(path: Path, title: str) -> _Sheet:

@@ -26,11 +26,12 @@ from pathlib import Path
 from typing import Any
 
 from federation import gate_key
-from federation.api import failures, sentences
+from federation.api import ending_words, sentences, training_ending
 from federation.api import training as training_api
 from federation.api.reasons import TrainingPhase
+from federation.api.training import read_status
 from federation.apps import environment as app_environment
-from federation.models import round_history
+from federation.models import round_history, training_status
 from federation.runtime.processes import Child, remove_tree, write_private_file
 from federation.system import open_files, operating_system, parent_death
 from federation.telemetry import trace_ids
@@ -279,8 +280,10 @@ class Simulation:
             outcome.advice = own_causes.find(self._plan, outcome)
             is_script = restarts.is_script(self._plan)
             losses = restarts.losses(logs, of_script=is_script)
-            if losses and is_script and outcome.succeeded and failures.NOT_EXACT not in outcome.message:
-                outcome.message += f" {failures.NOT_EXACT}"  # a gate with a release has kept the client's log
+            ending = training_status.read_ending(read_status(self._live_status.training.get("status")))
+            is_reported = ending.has_notice(training_ending.NoticeReason.NOT_EXACT)
+            if losses and is_script and outcome.succeeded and not is_reported:
+                outcome.message += f" {ending_words.NOT_EXACT}"  # an egress policy has kept the client's log
             for sentence in (
                 *interim_files.take(
                     self._app_of_server(state), packed, self._options.results, is_complete=outcome.succeeded

@@ -6,7 +6,7 @@ import dataclasses
 import os
 from collections.abc import Iterator, Sequence
 
-from federation.api import failures, manifests, reasons, sentences
+from federation.api import manifests, reasons, sentences
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDataset
 from federation.api.text import saved_text, yaml_text
 from federation.models.training_status import Status
@@ -73,7 +73,9 @@ def explained(status: Status, missing: Sequence[MissingFile]) -> Status:
     for index, condition in enumerate(conditions):
         if condition.reason == reason and messages.keys() == failed.keys():
             sentence = condition.message.partition("\n")[0]
-            sentence = sentence.replace(failures.CORRECT_THE_CLIENT_APP, "correct the EdgeDataset")
             message = "\n".join([sentence, *dict.fromkeys(messages.values())])
             conditions[index] = condition.model_copy(update={"message": message})
+            if status.ending is not None:
+                ending = status.ending.model_copy(update={"remedy": "correct the EdgeDataset"})
+                status = status.model_copy(update={"ending": ending})
     return status.model_copy(update={"clusters": clusters, "conditions": tuple(conditions)})

@@ -15,7 +15,7 @@ from collections.abc import AsyncIterator, Callable
 
 from federation.api.reasons import TrainingPhase
 from federation.api.training import MetricsEntry
-from federation.models import training_status
+from federation.models import simulation_advice, training_status
 from federation.models.training_status import Status
 from federation.system import paused_deadlines
 from hanse.display import view
@@ -163,7 +163,7 @@ class Monitor:
         with contextlib.suppress(TimeoutError, asyncio.CancelledError):
             async with asyncio.timeout(STORING_SECONDS):
                 async for status in end_early():
-                    self._status = training_status.of_simulation(status)
+                    self._status = simulation_advice.adapt_status(status)
         if self._status.phase in (
             TrainingPhase.COMPLETED,
             TrainingPhase.FAILED,
@@ -189,7 +189,7 @@ class Monitor:
                         self._view.waits(self._clock() - self._round_began, self._last_line())
                         if silence_seconds is not None and self._silent_seconds() >= silence_seconds:
                             raise _Silence
-                self._record(training_status.of_simulation(next_status.result()))
+                self._record(simulation_advice.adapt_status(next_status.result()))
         finally:
             if next_status is not None:
                 next_status.cancel()

@@ -135,7 +135,7 @@ export class ComparePage {
             "tbody",
             {},
             row("phase", trainings.map((training) => state(words.phaseOf(training)))),
-            trainings.some(({ divergence }) => divergence) && row("divergence", trainings.map(({ divergence }) => divergence.replace(/^.*?: |; try.*$/g, "") || "–")),
+            trainings.some(({ divergence }) => divergence) && row("divergence", trainings.map(({ lossCourse }) => lossCourse || "–")),
             trainings.some((training) => training.notes?.tags.length) && row("tags", trainings.map(tagsOf)),
             row("rounds", trainings.map((training) => training.round)),
             this.resultRows(),

@@ -185,10 +185,10 @@ function nameCell(training, { ranks, isGrouped }) {
 }
 
 function phaseCell(training, { ranks }) {
-  const { key, cause, divergence, unevaluated, message } = training;
+  const { key, cause, divergenceAdvice, unevaluated, message } = training;
   const whyNotRanked = ranks.get(key)?.whyNotRanked;
   const phase = words.phaseOf(training);
-  const explanation = whyNotRanked || cause || unevaluated || divergence.replace(/^.*?: /, "") || (words.tone(phase) === "good" ? "" : message);
+  const explanation = whyNotRanked || cause || unevaluated || divergenceAdvice || (words.tone(phase) === "good" ? "" : message);
   const line = el("div", { class: "one-line" }, state(phase), whyNotRanked && el("span", { class: "flag late" }, "not ranked"), explanation && aside(explanation));
   return el("td", { class: explanation && "prose" }, line);
 }

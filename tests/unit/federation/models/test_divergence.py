@@ -5,25 +5,25 @@ from pathlib import Path
 
 import pytest
 
+from federation.api import ending_words
 from federation.models import divergence
 from hanse.results import rankings, records, selection
 from tests.fakes import histories
 
 
 def sentence(metric: str, values: list[float | None], first_round: int = 1) -> str:
-    return divergence.sentence(
+    notice = divergence.find(
         [
             {"round": number, "phase": "Evaluate", "values": {metric: value}}
             for number, value in enumerate(values, first_round)
         ]
     )
+    return ending_words.describe_notice(notice) if notice else ""
 
 
 @pytest.mark.parametrize("values", [[0.7, 3, 8], [0.7, 0.5, None], [0.7, math.inf], [1e35]])
 def test_a_growing_loss_has_diverged(values: list[float | None]) -> None:
-    text = sentence("val_loss", values)
-    assert text
-    assert divergence.in_message(f"All 3 rounds are done. {text} More.") == text
+    assert sentence("val_loss", values).startswith("The training has diverged: val_loss ")
 
 
 @pytest.mark.parametrize(

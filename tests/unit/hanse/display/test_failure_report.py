@@ -8,9 +8,9 @@ from typing import Any
 
 from rich.console import Console
 
-from federation.api import failures
+from federation.api import ending_words, failures
 from federation.api.training import read_status
-from federation.models import round_history, training_status
+from federation.models import round_history, simulation_advice
 from hanse.display import failure_report, table, view
 from hanse.results import outcomes
 from hanse.simulation import summary
@@ -29,7 +29,7 @@ def terminal(run: Path, stored: dict[str, Any]) -> str:
     """Return the last progress, as table and as lines, and the summary."""
     text = io.StringIO()
     console = Console(file=text, width=200)
-    status = training_status.of_simulation(read_status(stored))
+    status = simulation_advice.adapt_status(read_status(stored))
     histories.status(run)
     outcome = outcomes.outcome_of("lab/ward", status, [], {"total": 1.0})
     outcome.results = str(run)
@@ -40,7 +40,9 @@ def terminal(run: Path, stored: dict[str, Any]) -> str:
 
 
 def test_a_failed_run_has_its_error_line_and_next_step_once(tmp_path: Path) -> None:
-    message = f"Correct it, then {failures.restart_on_hub('lab/ward')}.\nbonn, kiel: ward/task.py:9: {ERROR}"
+    message = (
+        f"Correct it, then {ending_words.restart_on_hub('lab/ward')}.\nbonn, kiel: ward/task.py:9: {ERROR}"
+    )
     condition = {"type": "Failed", "status": "True", "reason": "ClientAppFailed", "message": message}
 
     text = terminal(tmp_path, {"phase": "Failed", "conditions": [condition], "clusters": FAILED})

@@ -1,29 +1,47 @@
 """A simulation advises no command that needs a cluster."""
 
+import json
 from pathlib import Path
 
 import pytest
 
-from coordinator.operator.planning import snapshot
-from federation.api import failures
 from hanse.results import live_status, outcomes, run_logs
 
-MESSAGES = [
-    f"Correct the app, then {failures.restart_on_hub('lab/ward')}.",
-    snapshot.way_back("kiel"),
-    "The federation has no cluster, 2 needed. Invite one with `hanse token create`.",
-    "The cluster has not joined; create a token with `hanse token create --cluster kiel`.",
-]
+ON_HUB = "Any words about `hanse token create` and kubectl."
+OF_0_8 = "Correct the app, then delete the training (kubectl -n lab delete ft ward) and apply it again."
 
 
-@pytest.mark.parametrize("message", MESSAGES)
-async def test_status_and_logs_have_the_steps_of_a_simulation(tmp_path: Path, message: str) -> None:
+def condition(reason: str, message: str = ON_HUB) -> dict:
+    return {"conditions": [{"type": "Ready", "reason": reason, "message": message}]}
+
+
+def entry(reason: str) -> dict:
+    return {"clusters": [{"name": "kiel", "state": "Excluded", "reason": reason, "message": ON_HUB}]}
+
+
+@pytest.mark.parametrize(
+    ("kind", "status", "step"),
+    [
+        ("FederatedTraining", condition("NoClusterSelected"), "directory in edges/"),
+        ("FederatedTraining", entry("Expelled"), "acceptance: Accepted"),
+        ("FederatedTraining", entry("NotAccepted"), "acceptance: Accepted"),
+        ("FederatedTraining", {"phase": "Failed", **condition("QuorumLost", OF_0_8)}, "the simulation again"),
+        ("EdgeCluster", condition("NotJoined"), "the simulation starts its agent"),
+        ("EdgeCluster", condition("AwaitingAcceptance"), "acceptance: Accepted"),
+        ("EdgeCluster", condition("Expelled"), "acceptance: Accepted"),
+    ],
+)
+async def test_a_status_has_the_steps_of_a_simulation(tmp_path: Path, kind, status, step) -> None:
     writer = live_status.Writer(tmp_path)
-    status = {"conditions": [{"message": message}]}
-    writer.apply({"type": "ADDED", "object": {"kind": "FederatedTraining", "status": status}})
+    writer.apply({"type": "ADDED", "object": {"kind": kind, "metadata": {"name": "kiel"}, "status": status}})
     writer.close()
-    shown = [live_status.read(tmp_path)["training"]["status"]["conditions"][0]["message"]]
+    shown = json.dumps(live_status.read(tmp_path))
+    assert step in shown and "kubectl" not in shown and "`hanse " not in shown
+
+
+def test_the_log_of_an_older_aggregator_has_the_step_of_a_simulation(tmp_path: Path) -> None:
     (tmp_path / outcomes.LOGS).mkdir()
-    (tmp_path / outcomes.LOGS / "aggregator.log").write_text(message)
+    (tmp_path / outcomes.LOGS / "aggregator.log").write_text(OF_0_8)
+    shown = []
     run_logs.read(tmp_path, "", 0, lambda _, line: shown.append(line))
-    assert shown[0] == shown[1] and "kubectl" not in shown[0] and "`hanse " not in shown[0]
+    assert shown == ["Correct the app, then run the simulation again."]

@@ -7,8 +7,9 @@ import pytest
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.planning import retries, snapshot
 from coordinator.operator.trainings import aggregator_workloads
-from federation.api import failures
 from federation.api import training as training_api
+from federation.api.training_ending import EndingNotice, NoticeReason
+from federation.models import simulation_advice
 from federation.system import version
 from tests.fakes import controller_scene
 from tests.fakes.controller_scene import DONE, Scene
@@ -101,8 +102,24 @@ async def test_the_status_shows_an_older_aggregator(scene: Scene, hanse: str, is
 @pytest.mark.parametrize("reason", ["ServerAppFailed", "QuorumLost"])
 async def test_a_failure_names_the_retry_before_any_deletion(scene: Scene, reason: str, number: int) -> None:
     await scene.apply()
-    message = f"It broke; repair it, then {failures.restart_on_hub('cardiology/hospitals')}."
-    status = await report(scene, final_report.build(reason, message), number=number)
+    status = await report(scene, final_report.build(reason, "It broke", remedy="repair it"), number=number)
     before_deletion = status.condition("Failed").message.partition("delete")[0]
     assert before_deletion.startswith("It broke") and "repair it" in before_deletion
     assert "`hanse trainings retry cardiology/hospitals`" in before_deletion
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+async def test_the_advice_follows_the_parts_of_a_failure(scene: Scene, is_final: bool) -> None:
+    await scene.apply()
+    cause = "The app printed: a; b, then delete the training and apply it again"
+    failure = final_report.build("QuorumLost", cause, ("a line",), remedy="wait; look")
+    if is_final:
+        failure = failure.with_notices(EndingNotice(reason=NoticeReason.ROUND_IS_FINAL))
+    status = await report(scene, failure, number=4)
+    step = "delete the training (kubectl" if is_final else "continue in round 4"
+    assert status.condition("Failed").message.startswith(f"{cause}; wait; look, then {step}")
+    simulated = simulation_advice.adapt_status(status)
+    first_line, details = simulated.condition("Failed").message.split("\n")
+    assert first_line.startswith(f"{cause}; wait; look, then run the simulation again.")
+    assert (simulated.condition("Ready").message, details) == (first_line, "a line")
+    assert simulation_advice.adapt_status(simulated) == simulated

@@ -1,0 +1,64 @@
+"""Decides the parts of the message with which a training has completed or failed. Pure."""
+
+from __future__ import annotations
+
+import dataclasses
+from collections.abc import Sequence
+
+from coordinator.aggregator import final_report
+from coordinator.operator.planning import older_aggregators, retries, snapshot
+from federation.api import ending_words, reasons
+from federation.api.training_ending import Ending, NoticeReason
+
+Reason = reasons.TrainingReason
+
+
+@dataclasses.dataclass(frozen=True)
+class LastMessage:
+    """message: `ending` as kubectl shows it, followed by the traceback."""
+
+    reason: str
+    message: str
+    ending: Ending
+
+
+def describe_failure(snap: snapshot.Snapshot, finished: final_report.Finished) -> LastMessage:
+    retry_round = _choose_retry_round(snap, finished)
+    if retry_round is not None and retry_round > 1 and older_aggregators.may_have_dropped_journal(snap):
+        finished = finished.with_sentences(older_aggregators.RETRY_CAVEAT)
+    ending = finished.ending.model_copy(update={"retry_round": retry_round})
+    details = (*finished.message.split("\n")[1:], *finished.log_tail)
+    return _render(snap, finished.reason, ending, details)
+
+
+def describe_completion(snap: snapshot.Snapshot, requested_rounds: int) -> LastMessage:
+    progress = snap.aggregator.progress
+    finished = progress.finished or final_report.build(Reason.ALL_ROUNDS_DONE, "")
+    if not finished.message:
+        finished = dataclasses.replace(finished, message="All rounds are done and the model is stored.")
+    if 0 < progress.rounds_total < requested_rounds:
+        finished = finished.with_sentences(
+            f"spec.strategy.rounds was raised to {requested_rounds} too late; create another "
+            "FederatedTraining to train longer."
+        )
+    return _render(snap, finished.reason or Reason.ALL_ROUNDS_DONE, finished.ending)
+
+
+def _choose_retry_round(snap: snapshot.Snapshot, finished: final_report.Finished) -> int | None:
+    """Return the round in which a retry would continue; None if the hub advises none."""
+    is_final = finished.reason == Reason.JOURNAL_GONE or finished.ending.has_notice(
+        NoticeReason.ROUND_IS_FINAL
+    )
+    if is_final or not retries.is_possible(snap):
+        return None
+    number = max(snap.aggregator.progress.round, snap.training.status.current_round)
+    if finished.remedy:  # its restart would delete the training
+        return number
+    # An app that fails before it has finished a round probably fails again.
+    first_round = 2 if finished.reason in ending_words.OF_THE_APP else 1
+    return number if number >= first_round else None
+
+
+def _render(snap: snapshot.Snapshot, reason: str, ending: Ending, details: Sequence[str] = ()) -> LastMessage:
+    line = ending_words.render_on_hub(ending, reason, f"{snap.training.namespace}/{snap.training.name}")
+    return LastMessage(reason, "\n".join((line, *details)), ending)

@@ -1,0 +1,62 @@
+"""`status.ending` of a FederatedTraining: the parts from which `ending_words` renders its last message."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from pydantic import Field
+
+from federation.api import meta
+from federation.api.meta import Change, Doc, StatusModel
+
+MAXIMUM_NOTICES = 32
+
+_HUB = Change.BY_HUB
+
+
+class NoticeReason(StrEnum):
+    """What a notice is about. The details of both diverged reasons are the course of the loss."""
+
+    LOSS_DIVERGED = "LossDiverged"
+    ARRAYS_DIVERGED = "ArraysDiverged"
+    NOT_EXACT = "NotExact"
+    ROUND_IS_FINAL = "RoundIsFinal"
+    OTHER = "Other"
+
+
+class EndingNotice(StatusModel):
+    """One thing to know about a training's result."""
+
+    reason: Annotated[
+        meta.Word,
+        Doc(
+            "is LossDiverged, ArraysDiverged (the loss grew because of how arrays were averaged), NotExact "
+            "(a client lost state), RoundIsFinal (secure aggregation allows no retry) or Other.",
+            _HUB,
+        ),
+    ]
+    details: Annotated[meta.Message, Doc("has the facts, for people.", _HUB)] = ""
+
+
+class Ending(StatusModel):
+    """How a training has completed or failed. The reason is that of its condition Completed or Failed."""
+
+    cause: Annotated[meta.Message, Doc("is what has happened, for people.", _HUB)]
+    remedy: Annotated[meta.Message, Doc("is what to change before the training runs again.", _HUB)] = ""
+    notices: Annotated[
+        tuple[EndingNotice, ...],
+        Field(max_length=MAXIMUM_NOTICES),
+        Doc("are further facts about the result.", _HUB, {"x-kubernetes-list-type": "atomic"}),
+    ] = ()
+    retry_round: Annotated[
+        meta.Count | None, Doc("is the round in which a retry would continue, if the hub advises one.", _HUB)
+    ] = None
+
+    def has_notice(self, reason: NoticeReason) -> bool:
+        return any(notice.reason == reason for notice in self.notices)
+
+
+def build_notice(sentence: str) -> EndingNotice:
+    """Return a notice on which no program acts."""
+    return EndingNotice(reason=NoticeReason.OTHER, details=sentence)

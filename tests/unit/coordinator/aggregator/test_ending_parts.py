@@ -1,0 +1,71 @@
+"""Cause, remedy and notices reach the hub as fields. Those of older versions are read from their texts."""
+
+import json
+
+import pytest
+
+from coordinator.aggregator import final_report, hub_messages
+from coordinator.aggregator.journal import entries
+from federation.api.training_ending import Ending, EndingNotice
+from federation.wire import hanse_pb2 as pb
+
+DIVERGED = EndingNotice(reason="LossDiverged", details="loss is inf in round 3")
+FINAL = EndingNotice(reason="RoundIsFinal")
+FAILED = final_report.build("QuorumLost", "A; B", remedy="check north")
+MESSAGES_OF_0_8 = {
+    "All 3 rounds are done. The training has diverged: loss is inf in round 3; try a lower learning rate.": (
+        Ending(cause="All 3 rounds are done.", notices=(DIVERGED,))
+    ),
+    "A; B; check north, then delete the training (kubectl -n lab delete ft ward) and apply it again. The "
+    "model of round 2 is kept. Secure aggregation cannot repeat this round with the missing clusters, "
+    "because the difference of two sums would reveal their updates.": (
+        FAILED.with_sentences("The model of round 2 is kept.").with_notices(FINAL).ending
+    ),
+    "It divided by zero; really.": Ending(cause="It divided by zero; really."),
+}
+
+
+def test_the_parts_arrive_by_link_and_by_termination_log() -> None:
+    finished = final_report.build("QuorumLost", "x", remedy="y; z").with_notices(DIVERGED, FINAL)
+    assert hub_messages.finished_from_wire(hub_messages.finished_to_wire(finished)) == finished
+    assert final_report.read(final_report.write(finished)) == finished
+
+
+def test_a_full_termination_log_keeps_the_remedy_and_each_reason() -> None:
+    text = final_report.write(FAILED.with_sentences("ä" * 9000).with_notices(FINAL))
+    assert len(text.encode()) <= final_report.MAXIMUM_BYTES
+    finished = final_report.read(text)
+    assert (finished.message, finished.remedy, finished.notices[-1]) == ("A; B", "check north", FINAL)
+
+
+@pytest.mark.parametrize(("message", "ending"), MESSAGES_OF_0_8.items(), ids=["diverged", "final", "plain"])
+def test_the_sentence_of_an_older_aggregator_gives_the_same_parts(message: str, ending: Ending) -> None:
+    fields = {"succeeded": False, "reason": "QuorumLost", "message": message}
+    assert hub_messages.finished_from_wire(pb.TrainingFinished(**fields)).ending == ending
+    assert final_report.read(json.dumps(fields)).ending == ending
+
+
+def test_the_parts_from_an_app_fit_the_schema_and_steer_no_terminal() -> None:
+    text = "\x1b[2J" * 10_000
+    notices = [pb.EndingNotice(reason=text, details=text)] * 50
+    finished = hub_messages.finished_from_wire(pb.TrainingFinished(cause=text, remedy=text, notices=notices))
+    stored = finished.with_sentences("The hub adds this.").ending.model_dump_json(by_alias=True)
+    assert Ending.model_validate_json(stored).notices[-1].details == "The hub adds this."
+    assert len(stored) < 12_000 and "\\u001b" not in stored
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_withheld"),
+    [
+        ({"reason": "any words", "is_withheld": True}, True),
+        (
+            {"reason": "the app failed or broke the release rule; ask the edge's owner, who sees the cause"},
+            True,
+        ),
+        ({"reason": "the budget is spent"}, False),
+    ],
+)
+def test_journals_of_all_versions_say_whether_a_gate_has_withheld_a_cause(fields, is_withheld) -> None:
+    assert (
+        entries.FailedReply.model_validate_json(json.dumps({"code": 1, **fields})).is_withheld is is_withheld
+    )
