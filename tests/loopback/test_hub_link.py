@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from coordinator.aggregator import coordinator_link, progress_collector
+from coordinator.aggregator import coordinator_link, final_report, progress_collector
 from coordinator.aggregator.rounds import instructions
 from federation.api import reasons
 from federation.models import round_history
@@ -74,7 +74,7 @@ async def test_reports_go_up_and_directives_down(scene: Scene) -> None:
     link.changed()
     await scene.hub.until(lambda report: report.bytes_sent == 5)
     scene.hub.expect(["zurich"])
-    link.finish(pb.TrainingFinished(succeeded=True, reason="AllRoundsDone"))
+    link.finish(final_report.build("AllRoundsDone", ""))
     await running
     await link.delivered()
     assert (await scene.hub.finished).reason == "AllRoundsDone"
@@ -92,7 +92,7 @@ async def test_a_cut_link_is_dialled_again_and_tells_everything_again(scene: Sce
     link.changed()
     await scene.hub.until(lambda report: [m.round for m in report.metrics] == [1, 2])
     scene.proxy.cut()
-    link.finish(pb.TrainingFinished(succeeded=False, reason="QuorumLost"))
+    link.finish(final_report.build("QuorumLost", ""))
     await running
     assert (await scene.hub.finished).reason == "QuorumLost"
 
@@ -117,7 +117,7 @@ async def test_a_hub_gets_every_round_although_its_link_is_cut(scene: Scene, sto
                 )
             scene.proxy.cut()
     await asyncio.to_thread(recorder.finish, 60.0)
-    link.finish(pb.TrainingFinished(succeeded=True, reason="AllRoundsDone"))
+    link.finish(final_report.build("AllRoundsDone", ""))
     await running
     lines = (scene.directory / round_history.FILE).read_text().splitlines()
     assert len(lines) == 30
@@ -129,7 +129,7 @@ async def test_a_hub_gets_every_round_although_its_link_is_cut(scene: Scene, sto
 async def test_an_end_that_came_before_the_first_link_is_delivered(scene: Scene) -> None:
     """A training may be over before the hub was ever reached."""
     link = scene.link()
-    link.finish(pb.TrainingFinished(reason="AppNotLoadable"))
+    link.finish(final_report.build("AppNotLoadable", ""))
     await link.run()
     assert (await scene.hub.finished).reason == "AppNotLoadable"
 
@@ -154,8 +154,8 @@ async def test_a_long_training_of_many_clusters_tells_its_end(scene: Scene) -> N
         scene.told.on_cluster_report(failed, 1.0)
         scene.told.on_client_log(f"edge-{number}", ["ü" * 5000] * 30)
     link = scene.link()
-    message, tail = "ü" * 5_000_000, ["x" * 10**7]
-    link.finish(pb.TrainingFinished(reason="ServerAppFailed", message=message, log_tail=tail))
+    message, tail = "ü" * 5_000_000, ("x" * 10**7,)
+    link.finish(final_report.build("ServerAppFailed", message, tail))
 
     await link.run()
 

@@ -101,5 +101,5 @@ def test_a_damaged_state_is_said_and_not_replaced(start: Any, tmp_path: Path, si
     assert run.report["reason"] == "QuorumLost", run.diagnostics()
     victim = run.cluster(VICTIM)
     assert (victim["state"], victim["reason"]) == ("Failed", "StateLost")
-    assert "then run the simulation again" in victim["message"]
+    assert "check that disk, then start a new training" in victim["message"]
     assert calls(signals, VICTIM) == UNDISTURBED[: UNDISTURBED.index(("train-3", 4)) + 1]
