@@ -67,7 +67,7 @@ def _check(name: str, sweep: usage.Cost[Any], other: usage.Cost[Any], tolerance:
 
 
 def _find_shortest_seconds(loop: usage.Cost[Any]) -> float:
-    return min(result["seconds"] for result in loop.result)
+    return min(float(result["seconds"]) for result in loop.result)
 
 
 def _measure(run: parts.Run) -> None:
