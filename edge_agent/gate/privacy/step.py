@@ -84,7 +84,8 @@ class PrivacyStep:
         rule, masks = self._route.release, self._route.masks
         if masks is None or not masks.is_demanded:  # strangers may add no noise
             return NoiseReason.MEMBERS_NOT_KNOWN
-        if rule is not None and rule.round_to:  # rounding is private only after all noise was added
+        assert rule is not None
+        if rule.round_to:  # rounding is private only after all noise was added
             return NoiseReason.UPDATES_ROUNDED
         if self._terms.privacy.noise is dataset_privacy.Noise.SHARED:
             return NoiseReason.OWNERS_AGREED

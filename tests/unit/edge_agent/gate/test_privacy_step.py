@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import fcntl
 import os
@@ -16,7 +17,7 @@ from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import budget_file, mechanism, step, trainer, turns
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.api.release import Release
+from federation.api.release import MetricRounds, Release
 from federation.masks import messages, rules
 from federation.policy.members import Masks
 from tests.fakes import filtered_edge, system_calls
@@ -59,6 +60,32 @@ async def test_the_offered_noise_is_that_of_an_unshared_update(tmp_path):
     assert update.std() == pytest.approx(offered.sigma * offered.step, rel=0.05)
     await gate.answer(gate.read("last"))
     assert gate.step.compute_needed_noise().sigma == 1
+
+
+async def answer_round(gate, kind, number, attempt=0):
+    message = filtered_edge.message(
+        f"{kind}-{number}-{attempt}", {"weights": np.full(3, float(number))}, kind
+    )
+    return await gate.answer(reading.read_request(message, gate.release, examples=40, is_last_round=True))
+
+
+async def test_a_repeated_evaluation_takes_nothing_from_the_updates(tmp_path):
+    rule = Gate(tmp_path / "usual").release.model_copy(update={"metrics": MetricRounds.EACH_ROUND})
+    gate = Gate(tmp_path, release=rule)
+    for number in (1, 2):
+        assert (await answer_round(gate, "evaluate", number)).metrics
+    with pytest.raises(replies.Refused, match="budget"):
+        await answer_round(gate, "evaluate", 2, attempt=1)
+
+
+async def test_repeats_of_the_last_round_end_before_they_spend_rounding_errors(tmp_path):
+    """Each repeat takes half of the rest. A float could be halved more than 50 times."""
+    gate = Gate(tmp_path)
+    await answer_round(gate, "train", 1)
+    with contextlib.suppress(replies.Refused):
+        for attempt in range(50):
+            await answer_round(gate, "train", 2, attempt)
+    assert 10 < attempt < 40
 
 
 @pytest.mark.parametrize("masks", [None, Masks()])
