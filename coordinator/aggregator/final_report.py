@@ -15,7 +15,7 @@ from typing import Annotated
 import pydantic
 from pydantic.alias_generators import to_camel
 
-from federation.api import ending_words, meta, older_wording, reasons
+from federation.api import ending_words, meta, older_wording, reasons, sentences
 from federation.api.text import untrusted_text
 from federation.api.training_ending import MAXIMUM_NOTICES, Ending, EndingNotice, NoticeReason, build_notice
 
@@ -108,9 +108,9 @@ class Finished:
     def with_notices(self, *notices: EndingNotice) -> Finished:
         return dataclasses.replace(self, notices=(*self.notices, *notices))
 
-    def with_sentences(self, *sentences: str) -> Finished:
+    def with_sentences(self, *texts: str) -> Finished:
         """Add sentences on which no program acts, as one notice."""
-        return self.with_notices(build_notice(" ".join(sentences))) if sentences else self
+        return self.with_notices(build_notice(" ".join(texts))) if texts else self
 
     def render(self, restart: str = "") -> str:
         """Return the whole message, for the log and for older hubs."""
@@ -205,7 +205,7 @@ def write(finished: Finished) -> str:
         if len(text.encode()) <= MAXIMUM_BYTES or not characters:
             return text
         if len(rendered) > _LINE_CHARACTERS:
-            rendered = rendered[: len(rendered) // 2]
+            rendered = sentences.bounded(rendered, len(rendered) // 2)
         elif tail:
             del tail[0]
         else:

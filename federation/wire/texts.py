@@ -12,7 +12,7 @@ from google.protobuf.message import Message
 
 from federation.wire import limits
 
-TEXT_FIELDS = frozenset({"message", "lines", "log_tail", "diverged"})
+TEXT_FIELDS = frozenset({"message", "lines", "log_tail", "diverged", "cause", "remedy", "details"})
 """The fields in all messages that are only shown to users."""
 
 _M = TypeVar("_M", bound=Message)

@@ -83,11 +83,11 @@ def earlier_errors(history: Iterable[str], current_causes: Sequence[failures.Cau
     """
     reason = reasons.ClusterReason.CLIENT_APP_FAILED
     reported = {(cluster, cause.location) for cause in current_causes for cluster in cause.clusters}
-    # A simulation has replaced the exceptions of these clusters by the lines of their manifests.
+    # A simulation has replaced the exceptions of these clusters by the fields of their manifests.
     explained = {
         cluster
         for cause in current_causes
-        if not cause.location and ": spec.nodeConfig." in cause.line()
+        if not cause.location and "spec.nodeConfig." in cause.line()
         for cluster in cause.clusters
     }
     errors = []

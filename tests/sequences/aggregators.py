@@ -208,7 +208,7 @@ class Aggregator:
             await self._train()
             finished = final_report.build("AllRoundsDone", "All rounds are done.")
         except mailbox.TrainingOverError as over:
-            finished = final_report.build(over.reason, over.message)
+            finished = final_report.build(over.reason, over.message, remedy=over.remedy)
             if self.driver.unsent_batch:
                 self.journal.rounds[-1].is_unsent = True
         done = sum(entry.counted is not None for entry in self.journal.rounds)

@@ -1252,6 +1252,49 @@ spec:
                 description: completedAt is when the training ended, in success or failure. Set by the hub.
                 format: date-time
                 type: string
+              ending:
+                description: ending has the parts of the message of Completed or Failed. Set by the hub.
+                properties:
+                  cause:
+                    description: cause is what has happened, for people. At most 32768 characters. Set by the hub.
+                    maxLength: 32768
+                    type: string
+                  remedy:
+                    description: remedy is what to change before the training runs again. At most 32768 characters.
+                      Set by the hub.
+                    default: ''
+                    maxLength: 32768
+                    type: string
+                  notices:
+                    description: notices are further facts about the result. At most 32 items. Set by the hub.
+                    items:
+                      properties:
+                        reason:
+                          description: reason is LossDiverged, ArraysDiverged (the loss grew because of how arrays
+                            were averaged), NotExact (a client lost state), RoundIsFinal (secure aggregation allows
+                            no retry) or Other. At most 128 characters. Set by the hub.
+                          maxLength: 128
+                          type: string
+                        details:
+                          description: details has the facts, for people. At most 32768 characters. Set by the hub.
+                          maxLength: 32768
+                          type: string
+                      required:
+                      - reason
+                      type: object
+                    maxItems: 32
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  retryRound:
+                    description: retryRound is the round in which a retry would continue, if the hub advises one.
+                      Range 0 to 2147483647. Set by the hub.
+                    maximum: 2147483647
+                    minimum: 0
+                    type: integer
+                    format: int32
+                required:
+                - cause
+                type: object
               round:
                 description: round has the round counters. Set by the hub.
                 properties:

@@ -147,7 +147,7 @@ class Driver:
 
     def _end(self, reason: str, message: str, remedy: str = "") -> None:
         if self.mailbox.early_end is None:
-            log.warning("training over", reason=reason, message=message)
+            log.warning("training over", reason=reason, message=f"{message}; {remedy}" if remedy else message)
         self.mailbox.end(reason, message, remedy)
         self._journal.stop_retrying()
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
-from federation.api import training
+from federation.api import training, training_ending
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import specs
 
@@ -44,6 +44,8 @@ FINISHED = final_report.Finished(
     model_sha256="5b" * 32,
     model_round=20,
     log_tail=("last line",),
+    remedy="wait",
+    notices=(training_ending.build_notice("It is kept."),),
 )
 
 

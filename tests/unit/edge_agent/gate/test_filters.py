@@ -145,7 +145,8 @@ def test_a_failing_filter_lets_nothing_pass(broken: replies.Filter) -> None:
     request = reading.read_request(sent, Release(arrays=("a",)), examples=9, is_last_round=False)
     with pytest.raises(replies.Stopped) as stop:
         chain.apply([chain.Link("broken", broken, {})], request.unchanged)
-    assert drafts.draft_error(sent.header, stop.value).header.error.reason.endswith(drafts.WITHHELD)
+    error = drafts.draft_error(sent.header, stop.value).header.error
+    assert error.is_withheld and error.reason.endswith(drafts.WITHHELD)
 
 
 @pytest.mark.parametrize("seed", SEEDS)

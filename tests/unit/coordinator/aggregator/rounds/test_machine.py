@@ -9,6 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import batches, events, instructions, transitions
 from coordinator.aggregator.rounds import machine as rounds
 from federation.api import reasons, training
@@ -23,6 +24,10 @@ BAD = events.Refused("NotFinite", "array a is nan")
 def messages_of(output):
     """Return the sentences that the training's status gets."""
     return [report.message for report in only(output, instructions.ReportRound)]
+
+
+def describe(failure: instructions.FailTraining) -> str:
+    return final_report.build(failure.reason, failure.message, remedy=failure.remedy).render("start again")
 
 
 def test_a_round_goes_to_all_and_its_status_names_who_is_waited_for():
@@ -61,7 +66,7 @@ def test_a_start_without_its_quorum_names_who_refused():
     (failed,) = only(
         machine.handle(events.NodeRemoved(2, "AppNotLoadable", "no torch", 5)), instructions.FailTraining
     )
-    assert failed.message.startswith(
+    assert describe(failed).startswith(
         "demo/hospitals cannot start: 1 cluster can take part, quorum is 2, missing edge-02 (AppNotLoadable: "
         "no torch), edge-03 (PolicyDenied: no rule allows it); "
     )
@@ -117,7 +122,7 @@ def test_a_quorum_that_is_missed_names_who_is_missing_and_what_to_do():
     machine.handle(push("b", ("a", 1), ("b", 2), ("c", 3)), reply("a", 1))
     (failed,) = only(machine.handle(events.TimePassed(101)), instructions.FailTraining)
     assert failed.reason is reasons.TrainingReason.DEADLINE_EXCEEDED
-    assert failed.message.startswith(
+    assert describe(failed).startswith(
         "round 1 of demo/hospitals: 1 of 3 clusters reported, quorum is 2, missing edge-02 and edge-03 "
         "(no reply within 100 s); raise spec.round.deadlineSeconds, then "
     )
@@ -147,8 +152,8 @@ def test_an_app_that_asks_for_more_clusters_until_the_deadline_fails():
     machine = machine_of(2)
     machine.handle(*(events.NodesAsked(now) for now in (1, 2, 3)))
     (failed,) = only(machine.handle(events.NodesAsked(102)), instructions.FailTraining)
-    assert (
-        "it waits for more than the 2 connected (edge-01 edge-02); lower what the app asks" in failed.message
+    assert "it waits for more than the 2 connected (edge-01 edge-02); lower what the app asks" in describe(
+        failed
     )
 
 

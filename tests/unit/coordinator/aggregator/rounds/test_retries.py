@@ -150,9 +150,9 @@ def test_an_error_that_ends_nothing_is_not_tried_again(fields: dict[str, object]
     assert only(machine.handle(reply("m1", 1, RAISED)), instructions.SettleMessage)
 
 
-@pytest.mark.parametrize(("cause", "is_tried"), [(release.WITHHELD, True), ("the budget is spent", False)])
-def test_a_gates_refusal_is_final(cause: str, is_tried: bool) -> None:
-    stopped = events.Errored(release.STOPPED_CODE, f"the gate stopped the reply: {cause}")
+@pytest.mark.parametrize("is_tried", [True, False])
+def test_a_gates_refusal_is_final(is_tried: bool) -> None:
+    stopped = events.Errored(release.STOPPED_CODE, "the gate stopped the reply", is_withheld=is_tried)
     output = in_round_2(2).handle(reply("m2", 2, stopped))
     assert bool(only(output, instructions.RenewMessage)) == is_tried
 

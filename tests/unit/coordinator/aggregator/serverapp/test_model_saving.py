@@ -66,4 +66,4 @@ def test_a_training_that_can_continue_ends_without_its_model(
 ) -> None:
     finished = store_after(failures, reason, tmp_path)
     assert (finished.reason, finished.model_uri) == (reason, "")
-    assert finished.message.endswith("The journal keeps the finished rounds.")
+    assert finished.render().endswith("The journal keeps the finished rounds.")

@@ -10,6 +10,7 @@ import pytest
 
 from federation.api import training
 from federation.api.training import read_status
+from federation.models import simulation_advice
 from federation.system import forkserver
 from hanse.display import failure_report
 from hanse.installed import bundled
@@ -92,11 +93,15 @@ def test_a_data_file_with_another_name_is_noted(tmp_path: Path) -> None:
         ("KeyError: 'age'", "KeyError: 'age'", "ClientApp"),
     ):
         cluster = {"name": "north", "state": "Failed", "reason": "ClientAppFailed", "message": error}
-        ending = {"type": "Failed", "reason": "ClientAppFailed", "message": "correct the ClientApp"}
-        status = read_status({"clusters": [cluster], "conditions": [ending]})
+        failed = {"type": "Failed", "reason": "ClientAppFailed", "message": "The hub's words."}
+        ending = {"cause": "It failed", "remedy": "correct the ClientApp"}
+        status = read_status(
+            {"phase": "Failed", "clusters": [cluster], "conditions": [failed], "ending": ending}
+        )
         status = missing_files.explained(status, list(missing_files.find(plan)))
+        status = simulation_advice.adapt_status(status)
         assert [cause.error_lines() for cause in failure_report.causes_in(status)] == [[reported]]
-        assert status.condition("Failed").message.startswith(f"correct the {culprit}")
+        assert status.condition("Failed").message.startswith(f"It failed; correct the {culprit}")
 
 
 def test_where_the_variables_of_a_server_app_come_from(plan: scenario.Scenario) -> None:
