@@ -81,6 +81,16 @@ def test_two_apps_that_need_both_edges_do_not_hold_one_each(story: Story) -> Non
     assert story.shown(TEAM, "first") == story.shown(OTHER_TEAM, "second") == COMPLETED
 
 
+def test_a_training_whose_pvc_fills_gives_its_slot_to_one_that_waits_already(story: Story) -> None:
+    story.begin(edge_count=1, slots=1)
+    story.apply(OTHER_TEAM, "long", seconds=10)
+    story.apply(TEAM, "first", seconds=10)
+    assert story.shown(TEAM, "first") == ("Waiting", "WaitingForClusters")
+    story.world.hub.volumes[OTHER_TEAM].is_full = True
+    story.step(None, 250)
+    assert story.shown(TEAM, "first") == COMPLETED
+
+
 def test_an_app_that_needs_a_full_edge_waits_beyond_its_deadline(story: Story) -> None:
     story.begin(edge_count=2, slots=1)
     story.world.edges["kiel"].fault = "hangs"

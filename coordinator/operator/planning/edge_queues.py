@@ -202,6 +202,7 @@ class EdgeQueues:
         usable = [cluster for cluster in demand.runnable_clusters if cluster in held_slots][: demand.maximum]
         if demand.is_stalled and demand.has_begun:
             self._hold(uid, frozenset(usable))  # until `_evict_stalled`
+            self._touched.update(usable)  # another training may wait there already
         else:
             self._keep(uid, usable)
         return bool(self._listed[uid][1])
