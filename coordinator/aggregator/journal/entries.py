@@ -111,7 +111,8 @@ class FailedReply(Entry):
     code: int
     reason: str
     is_withheld: bool = pydantic.Field(
-        default_factory=lambda fields: older_wording.withholds_cause(fields.get("reason", ""))
+        default_factory=lambda fields: older_wording.withholds_cause(fields.get("reason", "")),
+        exclude_if=operator.not_,
     )
 
 
