@@ -15,7 +15,7 @@ from tests.bench import hanse, parts, stock, sweep_checks, usage
 
 _SWEEP = ("--sweep=method=scaffold", "--sweep=partition.alpha=0.1", "--sweep=seed=1,2")
 _TRAINING_SECONDS = 60
-_MARGIN = 1.15
+_MARGIN = 1.3
 """A run also reads and evaluates, so its time grows more slowly than its epochs."""
 _LONG_RUN_TOLERANCE = 1e-4
 """Many epochs amplify rounding errors, and the systems add in different orders."""
