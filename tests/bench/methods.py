@@ -93,7 +93,7 @@ BY_PART = {
     "sweep": """
         Two of [the guide's 18 runs](../guide/experiments.md#compare-methods-on-non-iid-partitions)
         train on ten edges for 20 rounds: SCAFFOLD, alpha 0.1 and two seeds. Short runs have the guide's two
-        local epochs. Long runs have enough epochs for 60 s of training on this machine. The
+        local epochs. Long runs have enough epochs for about 60 s of training on this machine. The
         plain loop trains one run on each core, and sends and stores nothing. Flower starts its simulation for
         each run, with a worker for each core. Each system is timed once, from the start of its process. The
         memory is the peak of all processes together (PSS). Accuracy and loss must agree within 1e-6 in short
