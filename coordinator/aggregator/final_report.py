@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Annotated
 
 import pydantic
@@ -135,18 +135,25 @@ def add_reported_parts(
         ending = older_wording.read_ending(line)
         message = ending.cause + line_break + further_lines
         return dataclasses.replace(finished, message=message, remedy=ending.remedy, notices=ending.notices)
-    clean_notices, characters_left = [], untrusted_text.MAXIMUM_TEXT_CHARACTERS
-    for reason, details in list(notices)[: MAXIMUM_NOTICES - _NOTICES_OF_THE_HUB]:
-        text = untrusted_text.one_line(details, characters_left)
-        characters_left -= len(text)
-        clean_notices.append(
-            EndingNotice(reason=untrusted_text.word(reason) or NoticeReason.OTHER, details=text)
-        )
     return dataclasses.replace(
         finished,
         message=untrusted_text.text(cause),
         remedy=untrusted_text.one_line(remedy, _LINE_CHARACTERS),
-        notices=tuple(clean_notices),
+        notices=_clean_notices(list(notices)[: MAXIMUM_NOTICES - _NOTICES_OF_THE_HUB]),
+    )
+
+
+def _clean_notices(notices: Sequence[tuple[str, str]]) -> tuple[EndingNotice, ...]:
+    """Return untrusted notices within one limit for all. The longest lose their middle, and show that."""
+    characters = untrusted_text.MAXIMUM_TEXT_CHARACTERS
+    if sum(len(details) for _, details in notices) > characters:
+        characters //= len(notices)
+    return tuple(
+        EndingNotice(
+            reason=untrusted_text.word(reason) or NoticeReason.OTHER,
+            details=untrusted_text.one_line(sentences.bounded(details, characters)),
+        )
+        for reason, details in notices
     )
 
 

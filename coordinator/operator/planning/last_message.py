@@ -41,7 +41,8 @@ def describe_completion(snap: snapshot.Snapshot, requested_rounds: int) -> LastM
             f"spec.strategy.rounds was raised to {requested_rounds} too late; create another "
             "FederatedTraining to train longer."
         )
-    return _render(snap, finished.reason or Reason.ALL_ROUNDS_DONE, finished.ending)
+    details = finished.message.split("\n")[1:]
+    return _render(snap, finished.reason or Reason.ALL_ROUNDS_DONE, finished.ending, details)
 
 
 def _choose_retry_round(snap: snapshot.Snapshot, finished: final_report.Finished) -> int | None:

@@ -76,3 +76,11 @@ def test_arrays_go_only_when_nothing_needs_them(reason: str, model_uri: str, may
     assert final_report.may_drop_arrays(finished, is_delivered=True, is_replaying=False) is may_drop
     assert not final_report.may_drop_arrays(finished, is_delivered=False, is_replaying=False)
     assert not final_report.may_drop_arrays(finished, is_delivered=True, is_replaying=True)
+
+
+def test_a_long_notice_shows_its_cut_and_leaves_room_for_the_next():
+    notices = [("Other", f"Start {'x' * 9000} end."), ("LossDiverged", "the loss rose from 1 to 90")]
+    first, second = final_report.add_reported_parts(DONE, DONE.message, "", notices).notices
+    assert first.details.replace("x", "") == "Start  ...  end."
+    assert second.details == "the loss rose from 1 to 90"
+    assert len(first.details + second.details) <= 4096

@@ -183,6 +183,14 @@ def test_rounds_that_were_raised_too_late() -> None:
         assert completed["message"] == f"All 20 rounds are done.{message}"
 
 
+def test_a_completed_training_keeps_the_further_lines_of_its_message() -> None:
+    done = dataclasses.replace(ALL_ROUNDS_DONE, message="All 20 rounds are done.\nThe store was slow.")
+    aggregator = dataclasses.replace(UP, progress=dataclasses.replace(BUSY, finished=done))
+    rendered = scene.rendered(dataclasses.replace(RUNNING, aggregator=aggregator))
+    (completed,) = (condition for condition in rendered["conditions"] if condition["type"] == "Completed")
+    assert completed["message"] == done.message
+
+
 def test_who_was_lost_or_never_answered_did_not_complete() -> None:
     """At the end only clusters that took part are Completed; the others keep their state."""
     done = ALL_ROUNDS_DONE
