@@ -97,7 +97,7 @@ async def _offers(edge: Installation) -> Findings:
                     f"see {edge.kubectl(f'describe {kind.lower()} {name}')}",
                 )
             elif ready["reason"] == reasons.EdgePolicyReason.QUEUE_IGNORED:
-                fault, _, next_step = ready["message"].partition("; ")
+                fault, next_step = findings.split_problem(ready["message"])
                 yield findings.warning(f"{kind} {name}: {fault}", next_step)
     yield findings.ok("all datasets and policies are ready")
 
