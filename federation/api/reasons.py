@@ -79,7 +79,8 @@ class TrainingCondition(Documented):
     DIVERGED = (
         "Diverged",
         "After a restart, the ServerApp did something else than before and continued from there, or its "
-        "journal was gone or older, or a client's state did not fit. Only present if this happened.",
+        "journal was gone or older, or a client's state did not fit. Only present if this happened. "
+        "A growing loss is the notice LossDiverged in status.ending instead.",
     )
     UP_TO_DATE = "UpToDate", "False if the aggregator runs an older version than the hub. Absent otherwise."
     MASKED = "Masked", "The hub learns only sums of updates. Absent without spec.privacy.secureAggregation."
