@@ -73,7 +73,6 @@ nav:
           - S3: reference/details/s3-datasets.md
           - GPUs: edge/gpus.md
           - Edge web UI: edge/page.md
-          - Notifications: edge/notifications.md
       - Protect your data:
           - Egress policies: edge/gate.md
           - Audit log: reference/details/audit-log.md
