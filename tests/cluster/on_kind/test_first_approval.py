@@ -1,4 +1,4 @@
-"""Follows the tutorial "Join as a data owner" on a lab: its commands in a shell, its clicks in a browser."""
+"""Follows "Tutorial: approve an app" on a lab: its commands in a shell, its clicks in a browser."""
 
 from __future__ import annotations
 
@@ -108,7 +108,7 @@ async def approve_a_changed_app(owner: Owner, page: Page) -> None:
 
 
 def feed_a_siem(owner: Owner) -> None:
-    """What the page about the gate says of archives, standard output and metrics, with a real gate."""
+    """What the page about the audit log says of archives, standard output and metrics, with a real gate."""
     (log,) = json.loads(owner.shell.type("hanse audit verify -o json"))["logs"]
     (owner.shell.directory / "key.pub").write_text(log["publicKey"])
     follow = f"hanse audit show -o json --follow --after {log['lastLine'] - 1}"
