@@ -511,7 +511,7 @@ def test_the_tutorials_refusal_ends_with_each_step_that_it_names(tutorial: str, 
 
     assert hanse(re.search(r"(?m)^    hanse (new trial .*)$", tutorial)[1]).returncode == 0
     manifest = tmp_path / "trial/training.yaml"
-    old, new = re.search(r"replace `(.*?)` by `(.*?)` in the formula", tutorial).groups()
+    old, new = re.search(r"replace `(.*?)` with `(.*?)` in the formula", tutorial).groups()
     manifest.write_text(manifest.read_text().replace(f"+ {old}", f"+ {new}"))
 
     refused = hanse("simulate trial")
