@@ -13,6 +13,7 @@ from federation.api import dataset_privacy
 
 MAXIMUM_TEXT_CHARACTERS = 900
 """A summary must fit into the termination message of a pod."""
+NOTE_SEPARATOR = "; "
 
 
 class PartitionRequest(pydantic.BaseModel):
@@ -48,10 +49,15 @@ class Summary(pydantic.BaseModel):
     """The outcome of a division, for the owner.
 
     numbered_digest: of the tables whose rows are assigned by number. A new row moves others there.
-    notes: what the division has assumed, left out or changed.
+    note_list: what the division has assumed, left out or changed.
     """
 
     numbered_digest: str = ""
     empty_parts: int = 0
-    notes: str = ""
+    note_list: tuple[str, ...] = ()
     problem: str = ""
+
+    @property
+    def notes(self) -> str:
+        """All notes in one line, as the dataset's status shows them."""
+        return NOTE_SEPARATOR.join(self.note_list)
