@@ -14,10 +14,11 @@ from edge_agent.policy import (
     verdicts,
 )
 from edge_agent.policy.decision import Request, Use
-from edge_agent.policy.findings import Check, Finding, format_choices
+from edge_agent.policy.findings import Check, Finding, format_choices, quote
 from federation.api import app_packages, gpus, meta, reasons, sentences
 
 _Reason = reasons.ClusterReason
+_ASK_FOR_MORE = "ask the edge's owner to raise the limit"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -41,7 +42,9 @@ def find_first_obstacle(request: Request, rule: rules.Rule, now: dt.datetime) ->
 def _check_usable(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
     if rule.unusable is None:
         return None
-    return Finding(_Reason.POLICY_DENIED, f"cannot be enforced: {rule.unusable}; ask its owner to correct it")
+    return Finding(
+        _Reason.POLICY_DENIED, f"cannot be enforced: {rule.unusable}. Ask the edge's owner to fix it"
+    )
 
 
 def _check_service(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
@@ -49,7 +52,7 @@ def _check_service(request: Request, rule: rules.Rule, now: dt.datetime) -> Find
         return None
     return Finding(
         _Reason.POLICY_DENIED,
-        "allows trainings, but does not let their models answer requests; ask its owner for `serve: Allow`",
+        "allows trainings, but not serving their models. Ask the edge's owner to set `serve: Allow`",
     )
 
 
@@ -61,15 +64,16 @@ def _check_packages(request: Request, rule: rules.Rule, now: dt.datetime) -> Fin
 def _find_package_problem(packages: app_packages.Summary, rule: rules.Rule) -> str:
     if rule.relies_on_images:
         return (
-            f"names {'signers' if rule.images is None else 'images'} and no packages, and this app brings "
-            "packages or files; ask its owner to add `packages` to the rule"
+            f"lists {'signers' if rule.images is None else 'images'} and no packages, but this app brings "
+            "packages or files. Ask the edge's owner to add `packages` to the rule"
         )
     if unlisted := packages.not_among(None if rule.packages is None else rule.packages.names):
-        return f"does not allow the packages {sentences.listed(unlisted, 5)}; ask its owner to list them"
+        names = sentences.listed([quote(name) for name in unlisted], 5)
+        return f"does not allow the packages {names}. Ask the edge's owner to add them to packages.names"
     if rule.package_bytes is not None and packages.exceeds(rule.package_bytes):
         return (
-            f"allows {sentences.size(rule.package_bytes)} of packages and files, and this app brings "
-            f"{sentences.size(packages.size)}; remove a dependency or ask its owner"
+            f"allows at most {sentences.size(rule.package_bytes)} of packages and files, but this app brings "
+            f"{sentences.size(packages.size)}. Remove a dependency, or {_ASK_FOR_MORE}"
         )
     return ""
 
@@ -84,18 +88,19 @@ def _check_run_config(request: Request, rule: rules.Rule, now: dt.datetime) -> F
 def _check_privacy(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
     if rule.maximum_epsilon is None or request.use is Use.SERVICE:  # its evaluation was checked
         return None
-    demand = f"demands differential privacy with an epsilon of at most {_format_number(rule.maximum_epsilon)}"
+    maximum = _format_number(rule.maximum_epsilon)
+    demand = f"requires differential privacy with an epsilon of at most {maximum}"
     epsilon = rules.read_promised_epsilon(request.privacy)
     if epsilon is None:
         return Finding(
-            _Reason.PRIVACY_INSUFFICIENT, f"{demand}, and the training promises none; set spec.privacy"
+            _Reason.PRIVACY_INSUFFICIENT, f"{demand}, but this training promises none. Set spec.privacy"
         )
     if epsilon <= rule.maximum_epsilon:
         return None
     return Finding(
         _Reason.PRIVACY_INSUFFICIENT,
-        f"{demand}, and the training promises {_format_number(epsilon)}; lower it in spec.privacy or ask "
-        "its owner",
+        f"{demand}, but this training promises {_format_number(epsilon)}. "
+        f"Lower it in spec.privacy, or {_ASK_FOR_MORE}",
     )
 
 
@@ -110,26 +115,27 @@ def _check_limits(request: Request, rule: rules.Rule, now: dt.datetime) -> Findi
                 within = meta.quantity(wish) <= most
             except ValueError as error:
                 return Finding(
-                    _Reason.LIMIT_EXCEEDED, f"limits {resource}, and {error}; correct spec.client.resources"
+                    _Reason.LIMIT_EXCEEDED, f"limits {resource}, but {error}. Fix spec.client.resources"
                 )
             if not within:
                 return Finding(
                     _Reason.LIMIT_EXCEEDED,
-                    f"allows {ceiling} of {resource}, and the training asks for {wish}; "
-                    "lower spec.client.resources or ask its owner",
+                    f"limits {resource} to {ceiling}, but this training asks for {wish}. "
+                    f"Lower spec.client.resources, or {_ASK_FOR_MORE}",
                 )
     if rule.maximum_rounds is not None and request.use is Use.TRAINING:
-        most_rounds = f"allows {rule.maximum_rounds} rounds"
+        most_rounds = f"allows at most {rule.maximum_rounds} rounds"
         if request.rounds == 0:
             return Finding(
                 _Reason.LIMIT_EXCEEDED,
-                f"{most_rounds}, and the training does not state its number of rounds; "
-                "set num-server-rounds in spec.app.runConfig or ask its owner",
+                f"{most_rounds}, but this training does not state its number of rounds. "
+                "Set num-server-rounds in spec.app.runConfig, or ask the edge's owner to remove the limit",
             )
         if request.rounds > rule.maximum_rounds:
             return Finding(
                 _Reason.LIMIT_EXCEEDED,
-                f"{most_rounds}, and the training asks for {request.rounds}; ask for fewer or ask its owner",
+                f"{most_rounds}, but this training asks for {request.rounds}. "
+                f"Lower the number of rounds, or {_ASK_FOR_MORE}",
             )
     return None
 
@@ -143,15 +149,15 @@ def _check_gpus(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding
             if gpus.is_device(name):
                 meta.quantity(wish)
     except ValueError as error:
-        return Finding(_Reason.LIMIT_EXCEEDED, f"limits GPUs, and {error}; correct spec.client.resources")
+        return Finding(_Reason.LIMIT_EXCEEDED, f"limits GPUs, but {error}. Fix spec.client.resources")
     amounts = gpus.list_devices(request.requests, request.limits)
     count = gpus.count(amounts)
     if count <= meta.quantity(ceiling):
         return None
     return Finding(
         _Reason.LIMIT_EXCEEDED,
-        f"limits GPUs and other devices to {ceiling}, and the training asks for {count} "
-        f"({', '.join(sorted(amounts))}); lower spec.client.resources or ask its owner",
+        f"limits GPUs and other devices to {ceiling}, but this training asks for {count} "
+        f"({', '.join(map(quote, sorted(amounts)))}). Lower spec.client.resources, or {_ASK_FOR_MORE}",
     )
 
 
@@ -164,18 +170,19 @@ def _check_examples(request: Request, rule: rules.Rule, now: dt.datetime) -> Fin
 
 
 def check_minimum_examples(request: Request, minimum: int, section: str) -> Finding | None:
-    demand = f"demands at least {minimum} examples" if minimum > 1 else "demands a count of examples"
+    demand = f"requires at least {minimum} examples" if minimum > 1 else "requires a count of examples"
     if request.declared_examples is None:
         return Finding(
             _Reason.TOO_FEW_EXAMPLES,
-            f"{demand}, and dataset {request.dataset} declares none; its owner can set spec.declare.examples",
+            f"{demand}, but dataset {quote(request.dataset)} declares none. "
+            "Ask the edge's owner to set spec.declare.examples",
         )
     if request.declared_examples >= minimum:
         return None
     return Finding(
         _Reason.TOO_FEW_EXAMPLES,
-        f"{demand}, and dataset {request.dataset} has {request.declared_examples}; "
-        f"ask its owner to lower {section}.minimumExamples or to add data",
+        f"{demand}, but dataset {quote(request.dataset)} has {request.declared_examples}. "
+        f"Ask the edge's owner to lower {section}.minimumExamples or to add data",
     )
 
 

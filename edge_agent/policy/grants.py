@@ -14,7 +14,7 @@ from edge_agent.policy import (
     verdicts,
 )
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use
-from edge_agent.policy.findings import name_rule
+from edge_agent.policy.findings import name_rule, quote
 from federation.api import meta, reasons
 from federation.api import training as training_api
 from federation.policy import aggregators, members
@@ -48,8 +48,8 @@ def _decide_by_strictest(
     release = strictest.release
     if rival := next((selecting for selecting in filtering if selecting.release != release), None):
         message = (
-            f"policies {strictest.name} and {rival.name} of {request.cluster} both apply to it, with a "
-            "different release; ask its owner to narrow one of them"
+            f"Rules {quote(strictest.name)} and {quote(rival.name)} on {request.cluster} both apply to this "
+            "training, but each has a different release. Ask the edge's owner to narrow one of them"
         )
         return Refused(_Reason.POLICY_DENIED, strictest.name, message)
     # This is not one of the checks, or a rule without `release` could allow a small dataset.
@@ -104,14 +104,17 @@ def _add_masks(request: Request, binding: Sequence[rules.Rule], decided: Decisio
         return decided
     masks = members.Masks(has_all_metrics=decided.release is None)
     if rule.known_members:
-        demand = f"{name_rule(rule.name, request.cluster)} demands secure aggregation"
+        demand = f"{name_rule(rule.name, request.cluster)} requires secure aggregation"
         if not is_promised:
-            message = f"{demand}; set spec.privacy.secureAggregation: Required"
+            message = f"{demand}. Set spec.privacy.secureAggregation: Required"
             return Refused(_Reason.PRIVACY_INSUFFICIENT, rule.name, message)
         try:
             keys = members.known_keys(request.config_maps, rule.known_members)
         except ValueError as error:
-            message = f"{demand}, and {error}; its owner must add what `hanse gate key` prints at other edges"
+            message = (
+                f"{demand}, but {error}. "
+                "The edge's owner must add what `hanse gate key` prints at other edges"
+            )
             return Refused(_Reason.POLICY_DENIED, rule.name, message)
         masks = dataclasses.replace(masks, known_members=rule.known_members, known_keys=keys)
     if not request.declared_examples:
@@ -134,8 +137,8 @@ def _add_attestation(request: Request, binding: Sequence[rules.Rule], decided: D
         return decided
     if not request.confidential:
         message = (
-            f"{name_rule(rule.name, request.cluster)} demands an attested aggregator; "
-            "set spec.confidential: Required"
+            f"{name_rule(rule.name, request.cluster)} requires an attested aggregator. "
+            "Set spec.confidential: Required"
         )
         return Refused(_Reason.PRIVACY_INSUFFICIENT, rule.name, message)
     try:

@@ -8,7 +8,7 @@ import posixpath
 from collections.abc import Mapping
 
 from edge_agent.policy import decision, sources
-from edge_agent.policy.findings import name_rule
+from edge_agent.policy.findings import name_rule, quote
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import dataset, dataset_privacy, reasons, release
 
@@ -36,7 +36,10 @@ def restrict(
             return allowed
         field = "privacy.trainer" if allowed.trusts_trainer else "release.epsilon"
         subject = name_rule(allowed.rule, request.cluster)
-        message = f"{subject} sets {field}, and {title} has no spec.privacy; ask its owner"
+        message = (
+            f"{subject} sets {field}, but dataset {quote(request.dataset)} has no spec.privacy. "
+            "Ask the edge's owner to fix the rule or the dataset"
+        )
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, message)
     if allowed.masks is not None and allowed.masks.has_all_metrics:  # its release only stands for "no limits"
         allowed = dataclasses.replace(
@@ -53,8 +56,8 @@ def restrict(
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, f"{title} is private, {cause}")
     if allowed.trusts_trainer and rule.filters:
         message = (
-            f"{name_rule(allowed.rule, request.cluster)} trusts a trainer, and release.filters would act on "
-            "all persons before the noise; ask its owner to remove them for this app"
+            f"{name_rule(allowed.rule, request.cluster)} trusts a trainer, but release.filters would act on "
+            "all persons before the noise. Ask the edge's owner to remove them for this app"
         )
         return decision.Refused(_Reason.POLICY_DENIED, allowed.rule, message)
     allowance = accountant.compute_cost(epsilon, protection.delta)

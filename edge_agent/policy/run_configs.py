@@ -45,17 +45,23 @@ def find_problem(rule: api.RunConfigRule, stated: Mapping[str, object]) -> str:
     """Return what the rule does, to follow its name; empty if the rule allows these settings."""
     unlisted = set(stated)
     for demand in list_demands(rule):
-        allows = f"allows only {demand.allowed} for the setting {demand.name}"
+        allows = f"allows only {demand.allowed} for the setting {_show(demand.name)}"
         if demand.name not in stated:
-            return f"{allows}, and does not rely on the app's default; state it in spec.app.runConfig"
+            return f"{allows}, and does not rely on the app's default. Set it in spec.app.runConfig"
         if not demand.is_met_by(stated[demand.name]):
-            return f"{allows}, not {_show(stated[demand.name])}; correct spec.app.runConfig or ask its owner"
+            return (
+                f"{allows}, but this training sets {_show(stated[demand.name])}. "
+                "Change spec.app.runConfig, or ask the edge's owner to allow that value"
+            )
         unlisted.discard(demand.name)
     if forbidden := sorted(
         name for name in unlisted if not any(globs.matches(free, name) for free in rule.free)
     ):
-        names = sentences.bounded(sentences.listed(forbidden, 5), _MOST_CHARACTERS)
-        return f"lets no training set {names}; leave that out of spec.app.runConfig or ask its owner"
+        names = sentences.bounded(sentences.listed([_show(name) for name in forbidden], 5), _MOST_CHARACTERS)
+        return (
+            f"does not allow trainings to set {names}. "
+            "Remove that from spec.app.runConfig, or ask the edge's owner to allow it"
+        )
     return ""
 
 

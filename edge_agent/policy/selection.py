@@ -46,12 +46,13 @@ def binds(request: Request, rule: rules.Rule, now: dt.datetime) -> bool:
 
 
 def describe_denial(request: Request, rule: rules.Rule) -> str:
+    subject = name_rule(rule.name, request.cluster)
     if rule.unusable:
-        return f"{name_rule(rule.name, request.cluster)} cannot be enforced: {rule.unusable}; ask its owner"
+        return f"{subject} cannot be enforced: {rule.unusable}. Ask the edge's owner to fix it"
     if not rule.denies:
         return (
-            f"{name_rule(rule.name, request.cluster)} lets no model of {request.namespace}/"
-            f"{request.training} answer requests; ask its owner for `serve: Allow`"
+            f'{subject} denies serving the models of "{request.namespace}/{request.training}". '
+            "Ask the edge's owner to set `serve: Allow`"
         )
     stated = [
         f"trainings that match {_format_trainings(rule)}" if rule.trainings is not None else "",
@@ -61,15 +62,15 @@ def describe_denial(request: Request, rule: rules.Rule) -> str:
         else "",
         f"datasets {quote_choices(rule.datasets)}" if rule.datasets is not None else "",
         f"images {_format_images(rule.images)}" if rule.images is not None else "",
-        f"apps with digest {format_choices(rule.digests)}" if rule.digests is not None else "",
-        f"apps signed by {format_choices(rule.signers)}" if rule.signers is not None else "",
+        f"apps with digest {quote_choices(rule.digests)}" if rule.digests is not None else "",
+        f"apps signed by {quote_choices(rule.signers)}" if rule.signers is not None else "",
         f"strategies {quote_choices(rule.strategies)}" if rule.strategies is not None else "",
         f"it during {format_choices([window.text for window in rule.windows])}"
         if rule.windows is not None
         else "",
     ]
     scope = ", ".join(part for part in stated if part) or "everything"
-    return f"{name_rule(rule.name, request.cluster)} denies {scope}; ask its owner to change it"
+    return f"{subject} denies {scope}. Ask the edge's owner to change it"
 
 
 def check_training(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
@@ -103,10 +104,10 @@ def _format_trainings(rule: rules.Rule) -> str:
 def check_creator(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
     if _selects_by(request.creator, rule.creators, request, rule):
         return None
-    problem = f"not {request.creator}; ask its owner"
+    problem = f"but this training was created by {quote(request.creator)}. Ask the edge's owner to allow it"
     if not request.creator:
-        problem = "and the hub has recorded none; create the training with `hanse apply`"
-    return Finding(_Reason.POLICY_DENIED, f"allows certain creators only, {problem}")
+        problem = "but the hub has recorded none for this training. Create it with `hanse apply`"
+    return Finding(_Reason.POLICY_DENIED, f"allows only certain creators, {problem}")
 
 
 def check_purpose(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
@@ -145,41 +146,48 @@ def check_image(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding
         return _check_image_beside_apps(request, rule)
     if any(images.matches(pattern, request.image) for pattern in rule.images):
         return None
+    # The hub does not know the name of the edge's own image, and a refusal must not reveal it.
+    image = "the edge's own client image" if _uses_own_image(request) else quote(request.image)
     return Finding(
         _Reason.IMAGE_NOT_ALLOWED,
-        f"allows images {_format_images(rule.images)} only; ask its owner or use an allowed image",
+        f"allows only images {_format_images(rule.images)}, but this training uses {image}. "
+        "Ask the edge's owner to allow it, or use an allowed image",
     )
 
 
+def _uses_own_image(request: Request) -> bool:
+    return images.full_name(request.image) == images.full_name(request.own_image)
+
+
 def _check_image_beside_apps(request: Request, rule: rules.Rule) -> Finding | None:
-    is_own = images.full_name(request.image) == images.full_name(request.own_image)
-    if denies(request, rule) or not rule.needs_own_image or is_own:
+    if denies(request, rule) or not rule.needs_own_image or _uses_own_image(request):
         return None
     proof = "signature" if rule.digests is None else "digest"
     return Finding(
         _Reason.IMAGE_NOT_ALLOWED,
-        f"allows apps by {proof}, and those run in the edge's own client image only, not in {request.image}; "
-        "ask its owner to name the image in the rule's images, or leave out spec.client.image",
+        f"allows apps by {proof}, which may run only in the edge's own client image, but this training uses "
+        f"{quote(request.image)}. Ask the edge's owner to add it to the rule's images, or remove "
+        "spec.client.image",
     )
 
 
 def check_app(request: Request, rule: rules.Rule, now: dt.datetime) -> Finding | None:
     if rule.digests is not None and request.app_digest not in rule.digests:
+        digest = quote(request.app_digest) if request.app_digest else "no digest"
         return Finding(
             _Reason.APP_NOT_ALLOWED,
-            f"allows apps with digest {format_choices(rule.digests)} only, and this one is "
-            f"{request.app_digest or 'without a digest'}; ask its owner to review and add it",
+            f"allows only apps with digest {quote_choices(rule.digests)}, but this app has {digest}. "
+            "Ask the edge's owner to review the app and add its digest",
         )
     if request.predictor and rule.digests is not None and not denies(request, rule):
         return Finding(
             _Reason.APP_NOT_ALLOWED,
-            "allows apps by digest, which covers only the predictor that the app names; "
-            "leave out spec.predictor",
+            "allows apps by digest, which covers only the app's own predictor. Remove spec.predictor",
         )
     if rule.signers is not None and (problem := _find_signature_problem(request, rule)):
         return Finding(
             _Reason.APP_NOT_ALLOWED,
-            f"allows apps signed by {format_choices(rule.signers)} only, and {problem}",
+            f"allows only apps signed by {quote_choices(rule.signers)}, but {problem}",
         )
     return None
 
@@ -189,16 +197,22 @@ def _find_signature_problem(request: Request, rule: rules.Rule) -> str:
     if denies(request, rule):  # nothing that the hub adds may lift a denial
         return "" if any(signature.approves for signature in verified) else "this one is not"
     if not any(map(signatures.public_keys, _list_signing_keys(request, rule).values())):
-        return f"its ConfigMap {api.SIGNING_KEYS} has no such public key; ask its owner to add it"
+        return (
+            f"the edge's ConfigMap {quote(api.SIGNING_KEYS)} has no such public key. "
+            "Ask the edge's owner to add it"
+        )
     if not request.app_digest:
-        return "an app that is installed in an image has no signature; pack the app"
+        return "an app that is installed in an image has no signature. Pack the app"
     if request.predictor:
-        return "a signature covers only the predictor that the app names; leave out spec.predictor"
+        return "a signature covers only the app's own predictor. Remove spec.predictor"
     if rejecting := [signature.key for signature in verified if not signature.approves]:
-        return f"{rejecting[0]} has rejected this one; `hanse app verify` shows the review"
+        return f"{quote(rejecting[0])} has rejected this one. Run `hanse app verify` to see the review"
     if verified or request.signatures is None:
         return ""
-    return f"the training has no such signature of {request.app_digest}; have it signed with `hanse app sign`"
+    return (
+        f"the training has no such signature of {quote(request.app_digest)}. "
+        "Have the app signed with `hanse app sign`"
+    )
 
 
 def _list_signing_keys(request: Request, rule: rules.Rule) -> dict[str, str]:
@@ -226,14 +240,14 @@ def check_strategy(request: Request, rule: rules.Rule, now: dt.datetime) -> Find
 
 
 def _format_images(patterns: Sequence[str]) -> str:
-    """Return `of registry.example` if each pattern is a whole registry or repository, otherwise
+    """Return `from "registry.example"` if each pattern is a whole registry or repository, otherwise
     the patterns.
     """
     places = [pattern.removesuffix("/*") for pattern in patterns]
     is_prefix = [pattern.endswith("/*") and "*" not in pattern[:-2] for pattern in patterns]
     if is_prefix and all(is_prefix):
-        return f"of {format_choices(places)}"
-    return format_choices(patterns)
+        return f"from {quote_choices(places)}"
+    return f"that match {quote_choices(patterns)}" if patterns else quote_choices(patterns)
 
 
 _SELECTORS: tuple[Check, ...] = (

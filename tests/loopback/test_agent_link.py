@@ -87,7 +87,7 @@ async def test_from_joining_to_a_running_client_and_back(edge: RunningAgent) -> 
         assert refused.reason == "PolicyDenied"
         assert (
             refused.message
-            == 'Rule "cardiology-only" on budapest denies everything; ask its owner to change it'
+            == 'Rule "cardiology-only" on budapest denies everything. Ask the edge\'s owner to change it'
         )
         edge.allow("Allow")
         await edge.hub.hear_state("RUNNING")

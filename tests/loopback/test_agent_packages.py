@@ -166,7 +166,7 @@ async def test_a_model_server_gets_the_environment_of_its_evaluation_while_the_o
         agent.hub.want(assignment)
         assert (await order_of_the_next_pod())[1]["needed"] == [KEY]
         await allow(packages={"names": []})
-        assert "does not allow the packages brought" in (await hear("Refused")).message
+        assert 'does not allow the packages "brought"' in (await hear("Refused")).message
 
 
 async def test_the_claim_for_packages_binds_where_the_data_set_is(

@@ -145,11 +145,11 @@ async def test_the_policy_judges_each_value_of_the_hub_by_the_edges_clock(edge: 
     faults = {
         'this one is "oncology/study"': {"namespace": "oncology"},
         'this one is "cardiology/other"': {"name": "other"},
-        "not bob": {"creator": "bob"},
+        'created by "bob"': {"creator": "bob"},
         "spec.purpose": {"purpose": "Sales"},
         'uses "lungs"': {"dataset": "lungs"},
         "has 293": {"dataset": "small"},
-        "without a digest": {"client_app": "installed:app"},
+        "has no digest": {"client_app": "installed:app"},
         "ImageNotAllowed": {"image": "team:2"},
         'uses "FedProx"': {"strategy": "FedProx"},
         "epochs": {"run_config": '{"epochs": 1}'},

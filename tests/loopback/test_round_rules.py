@@ -105,7 +105,7 @@ def test_no_round_starts_with_too_few_clusters(app: App) -> None:
     app.set_rules(quorum=3)
     app.handle(events.NodeRemoved(fakes.node("kiel"), "ClusterLeft", "", 0))
     with pytest.raises(
-        mailbox.TrainingOverError, match="2 clusters can take part, quorum is 3, missing kiel"
+        mailbox.TrainingOverError, match=r"2 clusters can participate, but 3 are required\. Missing: kiel"
     ):
         app.run()
 

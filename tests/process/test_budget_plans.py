@@ -81,7 +81,7 @@ def test_a_plan_follows_the_release_of_a_rule_with_conditions(study: Path, tmp_p
     }
     keys = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "hanse-signing-keys"}}
     change_rule(study, "north", rule, keys | {"data": {"board": public.decode()}})
-    assert "have it signed" in plan(study, code=2)
+    assert "Have the app signed" in plan(study, code=2)
     run("app", "sign", study / "app", "--key", tmp_path / "board.key")
     assert "maximumArrayBytes" in plan(study, code=2)
 

@@ -216,10 +216,10 @@ def test_a_client_that_hangs(tmp_path: Path) -> None:
 
 # behaviour: reason and words of the training's failure
 BROKEN_QUORUM = {
-    "nan": ("QuorumLost", ["bad", "NotFinite", "weights", "quorum is 3"]),
+    "nan": ("QuorumLost", ["bad", "NotFinite", "weights", "but 3 are required"]),
     "raises": ("ClientAppFailed", ["bad", "the scanner is out of paper", "correct the ClientApp"]),
     "hangs": ("DeadlineExceeded", ["bad", "no reply within 1 s", "raise spec.round.deadlineSeconds"]),
-    "exits-hard": ("QuorumLost", ["bad", "quorum is 3"]),
+    "exits-hard": ("QuorumLost", ["bad", "but 3 are required"]),
 }
 
 

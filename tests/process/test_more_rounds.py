@@ -114,7 +114,7 @@ async def test_more_rounds_than_an_edge_allows(tmp_path: Path) -> None:
         (entry,) = (
             cluster for cluster in (await running.until(left))["clusters"] if cluster["name"] == "edge-2"
         )
-        assert f"allows {FEW} rounds, and the training asks for {MANY}" in entry["message"]
+        assert f"allows at most {FEW} rounds, but this training asks for {MANY}" in entry["message"]
         (running.signals / "edge-1.train-3").unlink()
         status = await running.completed()
         assert status["summary"]["round"] == f"{MANY}/{MANY}"

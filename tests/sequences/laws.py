@@ -217,7 +217,7 @@ async def sentences_are_true(world: World) -> None:
             elif entry.reason in ("LinkLost", "NotConnected") and training.phase != "Suspended":
                 is_restarting = edge.fault == "out of memory" and _has_just_ended(edge, training)
                 assert not edge.is_reachable or is_restarting, _story(training)
-            elif f"waiting for {entry.name}" in why.message and "waits to start" in why.message:
+            elif f"waiting for {entry.name}" in why.message and "has not started yet" in why.message:
                 assert entry.state != "Ready", _story(training)
 
 

@@ -70,8 +70,8 @@ def gathering(training: str, connected: int, expected: int, quorum: int, missing
     """Return which clusters the start is waiting for. missing: the first of them."""
     waiting = f", waiting for {names(missing, expected - connected)}" if missing else ""
     return (
-        f"{training} waits to start: {connected} of {clusters(expected)} connected, "
-        f"quorum is {quorum}{waiting}"
+        f"{training} has not started yet: {connected} of {clusters(expected)} connected "
+        f"({quorum} required){waiting}"
     )
 
 
@@ -90,19 +90,28 @@ def quorum_not_reached(
     missing: Sequence[tuple[str, str]],
     waited: float | None,
 ) -> Problem:
-    when = "" if waited is None else f" after {measured_seconds(waited)}"
     if waited is None:
-        head = f"{training} cannot start: {clusters(expected)} can take part, quorum is {quorum}"
+        head = (
+            f"{training} cannot start because {clusters(expected)} can participate, {_but_required(quorum)}"
+        )
     else:
         head = (
-            f"{training} did not start{when}: {connected} of {clusters(expected)} connected, "
-            f"quorum is {quorum}"
+            f"{training} did not start because {connected} of {clusters(expected)} had connected after "
+            f"{measured_seconds(waited)}, {_but_required(quorum)}"
         )
-    tail = f", missing {names_with_reasons(missing)}" if missing else ""
-    remedy = "let more clusters join, or lower spec.clusters.minimum"
+    remedy = "add more clusters, or lower spec.clusters.minimum"
     if quorum == 1:
-        remedy = "remove the cause at a cluster, or let another one join"
-    return Problem(f"{head}{tail}", remedy)
+        remedy = "fix the cause at a cluster, or add another one"
+    return Problem(f"{head}{_list_missing(missing)}", remedy)
+
+
+def _but_required(quorum: int) -> str:
+    return "but 1 is required" if quorum == 1 else f"but {quorum} are required"
+
+
+def _list_missing(missing: Sequence[tuple[str, str]]) -> str:
+    """Return a further sentence with the missing clusters, without its full stop; empty if there are none."""
+    return f". Missing: {names_with_reasons(missing)}" if missing else ""
 
 
 def still_asking(
@@ -114,7 +123,7 @@ def still_asking(
     return Problem(
         f"{training}: for {measured_seconds(waited)} the app has requested clusters without sending them a "
         f"message, so it waits for more than the {len(connected)} connected{listed}{missing_note}",
-        "lower what the app asks for (min_available_nodes), or let more clusters join",
+        "lower what the app asks for (min_available_nodes), or add more clusters",
     )
 
 
@@ -130,9 +139,9 @@ def waits_for_more(round_: int, connected: Sequence[str], missing: Sequence[tupl
     listed = f" ({names(connected)})" if connected else ""
     wait = f"{_head(round_)}: the app waits for more clusters than the {number} connected{listed}"
     if missing:
-        return f"{wait}, missing {names_with_reasons(missing)}; see to these clusters, or let others join"
+        return f"{wait}, missing {names_with_reasons(missing)}; check these clusters, or add others"
     return (
-        f"{wait}; let more join, or create the training again with a lower minimum in its strategy (Flower's"
+        f"{wait}; add more, or create the training again with a lower minimum in its strategy (Flower's"
         " min_available_nodes, min_train_nodes and min_evaluate_nodes are 2 unless set)"
     )
 
@@ -166,9 +175,9 @@ def quorum_lost(
     failed = sorted(name for name, why in missing if why == APP_FAILED)
     other_causes = [(name, why) for name, why in missing if why != APP_FAILED]
     app = f"the ClientApp failed at {sentences.listed(failed)}; " if failed else ""
-    absences = f", missing {names_with_reasons(other_causes)}" if other_causes else ""
-    working_note = f", {at_work} had not replied yet" if at_work else ""
-    return f"{app}{reported} of {clusters(recipients)} reported, quorum is {needed}{absences}{working_note}"
+    working_note = f" ({at_work} had not replied yet)" if at_work else ""
+    count = f"{reported} of {clusters(recipients)} reported{working_note}, {_but_required(needed)}"
+    return f"{app}{count}{_list_missing(other_causes)}"
 
 
 def too_few(
@@ -180,9 +189,9 @@ def too_few(
     *,
     is_fault_of_app: bool = False,
 ) -> Problem:
-    remedy = "correct the app" if is_fault_of_app else "see to these clusters, or lower spec.clusters.minimum"
-    missing_note = f", missing {names_with_reasons(missing)}" if missing else ""
-    cause = f"{round_of(round_, training)}: {clusters(able)} can take part, quorum is {quorum}{missing_note}"
+    remedy = "correct the app" if is_fault_of_app else "check these clusters, or lower spec.clusters.minimum"
+    count = f"{clusters(able)} can participate, {_but_required(quorum)}"
+    cause = f"{round_of(round_, training)} cannot start because {count}{_list_missing(missing)}"
     return Problem(cause, remedy)
 
 

@@ -115,9 +115,9 @@ def test_the_guests_policy_is_the_one_that_released_gates_expect() -> None:
 
 
 def test_neither_the_hub_nor_a_laxer_rule_drops_attestation() -> None:
-    assert "set spec.confidential" in decide(LAX, STRICT).message
+    assert "Set spec.confidential" in decide(LAX, STRICT).message
     assert (
-        "set spec.confidential"
+        "Set spec.confidential"
         in decide(
             STRICT | {"serve": "Allow"}, use=decision.Use.EVALUATION, strategy="Evaluation", rounds=1
         ).message

@@ -110,35 +110,45 @@ def test_the_daily_limits_of_all_allowing_rules_apply() -> None:
     )
 
 
+USE_AN_ALLOWED_IMAGE = (
+    "but this training uses the edge's own client image. "
+    "Ask the edge's owner to allow it, or use an allowed image"
+)
 REFUSALS = {
     "image": (
         {"images": ["registry.example/other/*"]},
         {},
         Reason.IMAGE_NOT_ALLOWED,
-        'Rule "cardiology-only" on budapest allows images of registry.example/other only; '
-        "ask its owner or use an allowed image",
+        'Rule "cardiology-only" on budapest allows only images from "registry.example/other", '
+        + USE_AN_ALLOWED_IMAGE,
     ),
     "image pattern": (
         {"images": ["registry.example/hanse/client@sha256:*"]},
         {},
         Reason.IMAGE_NOT_ALLOWED,
-        'Rule "cardiology-only" on budapest allows images registry.example/hanse/client@sha256:* only; '
-        "ask its owner or use an allowed image",
+        'Rule "cardiology-only" on budapest allows only images that match '
+        '"registry.example/hanse/client@sha256:*", ' + USE_AN_ALLOWED_IMAGE,
     ),
     "empty list of images": (
         {"images": []},
         {},
         Reason.IMAGE_NOT_ALLOWED,
-        'Rule "cardiology-only" on budapest allows images in an empty list only; '
-        "ask its owner or use an allowed image",
+        'Rule "cardiology-only" on budapest allows only images in an empty list, ' + USE_AN_ALLOWED_IMAGE,
+    ),
+    "an image that the training has chosen": (
+        {"images": ["registry.example/*"]},
+        {"image": "docker.io/team/client:1"},
+        Reason.IMAGE_NOT_ALLOWED,
+        'Rule "cardiology-only" on budapest allows only images from "registry.example", but this training '
+        'uses "docker.io/team/client:1". Ask the edge\'s owner to allow it, or use an allowed image',
     ),
     "an image beside a digest": (
         {"apps": {"digests": [DIGEST]}},
         {"image": "docker.io/evil/client:1"},
         Reason.IMAGE_NOT_ALLOWED,
-        'Rule "cardiology-only" on budapest allows apps by digest, and those run in the edge\'s own client '
-        "image only, not in docker.io/evil/client:1; ask its owner to name the image in the rule's images, "
-        "or leave out spec.client.image",
+        'Rule "cardiology-only" on budapest allows apps by digest, which may run only in the edge\'s own '
+        'client image, but this training uses "docker.io/evil/client:1". '
+        "Ask the edge's owner to add it to the rule's images, or remove spec.client.image",
     ),
     "hub": (
         {"trainings": [{"hub": "other.example"}]},
@@ -167,15 +177,15 @@ REFUSALS = {
         {"apps": {"digests": ["sha256:" + "00" * 32]}},
         {},
         Reason.APP_NOT_ALLOWED,
-        f'Rule "cardiology-only" on budapest allows apps with digest sha256:{"00" * 32} only, '
-        f"and this one is {DIGEST}; ask its owner to review and add it",
+        f'Rule "cardiology-only" on budapest allows only apps with digest "sha256:{"00" * 32}", '
+        f'but this app has "{DIGEST}". Ask the edge\'s owner to review the app and add its digest',
     ),
     "signature": (
         {"apps": {"digests": [DIGEST], "signedBy": ["cardiology-keys"]}},
         {},
         Reason.APP_NOT_ALLOWED,
-        'Rule "cardiology-only" on budapest allows apps signed by cardiology-keys only, '
-        "and its ConfigMap hanse-signing-keys has no such public key; ask its owner to add it",
+        'Rule "cardiology-only" on budapest allows only apps signed by "cardiology-keys", but the edge\'s '
+        'ConfigMap "hanse-signing-keys" has no such public key. Ask the edge\'s owner to add it',
     ),
     "own server app": (
         {"strategies": ["FedAvg"]},
@@ -188,50 +198,51 @@ REFUSALS = {
         {"privacy": {"differentialPrivacy": {"maximumEpsilon": "8"}}},
         {},
         Reason.PRIVACY_INSUFFICIENT,
-        'Rule "cardiology-only" on budapest demands differential privacy with an epsilon of at most 8, '
-        "and the training promises none; set spec.privacy",
+        'Rule "cardiology-only" on budapest requires differential privacy with an epsilon of at most 8, '
+        "but this training promises none. Set spec.privacy",
     ),
     "little privacy": (
         {"privacy": {"differentialPrivacy": {"maximumEpsilon": "8"}}},
         {"privacy": {"differentialPrivacy": {"epsilon": "10"}}},
         Reason.PRIVACY_INSUFFICIENT,
-        'Rule "cardiology-only" on budapest demands differential privacy with an epsilon of at most 8, '
-        "and the training promises 10; lower it in spec.privacy or ask its owner",
+        'Rule "cardiology-only" on budapest requires differential privacy with an epsilon of at most 8, '
+        "but this training promises 10. Lower it in spec.privacy, or ask the edge's owner to raise the limit",
     ),
     "memory": (
         {"limits": {"memory": "1Gi"}},
         {"limits": {"memory": "1025Mi"}},
         Reason.LIMIT_EXCEEDED,
-        'Rule "cardiology-only" on budapest allows 1Gi of memory, and the training asks for 1025Mi; '
-        "lower spec.client.resources or ask its owner",
+        'Rule "cardiology-only" on budapest limits memory to 1Gi, but this training asks for 1025Mi. '
+        "Lower spec.client.resources, or ask the edge's owner to raise the limit",
     ),
     "rounds": (
         {"limits": {"rounds": 10}},
         {},
         Reason.LIMIT_EXCEEDED,
-        'Rule "cardiology-only" on budapest allows 10 rounds, and the training asks for 20; '
-        "ask for fewer or ask its owner",
+        'Rule "cardiology-only" on budapest allows at most 10 rounds, but this training asks for 20. '
+        "Lower the number of rounds, or ask the edge's owner to raise the limit",
     ),
     "rounds not said": (
         {"limits": {"rounds": 10}},
         {"rounds": 0},
         Reason.LIMIT_EXCEEDED,
-        'Rule "cardiology-only" on budapest allows 10 rounds, '
-        "and the training does not state its number of rounds; "
-        "set num-server-rounds in spec.app.runConfig or ask its owner",
+        'Rule "cardiology-only" on budapest allows at most 10 rounds, '
+        "but this training does not state its number of rounds. "
+        "Set num-server-rounds in spec.app.runConfig, or ask the edge's owner to remove the limit",
     ),
     "examples": (
         {"limits": {"minimumExamples": 300}},
         {},
         Reason.TOO_FEW_EXAMPLES,
-        'Rule "cardiology-only" on budapest demands at least 300 examples, and dataset heart-disease has '
-        "294; ask its owner to lower limits.minimumExamples or to add data",
+        'Rule "cardiology-only" on budapest requires at least 300 examples, but dataset "heart-disease" has '
+        "294. Ask the edge's owner to lower limits.minimumExamples or to add data",
     ),
     "denied": (
         {"effect": "Deny", "images": ["registry.example/*"]},
         {},
         Reason.POLICY_DENIED,
-        'Rule "cardiology-only" on budapest denies images of registry.example; ask its owner to change it',
+        'Rule "cardiology-only" on budapest denies images from "registry.example". '
+        "Ask the edge's owner to change it",
     ),
 }
 
@@ -495,4 +506,6 @@ def test_a_rule_without_release_lifts_no_filter() -> None:
 
 def test_two_different_releases_for_one_training_refuse_it() -> None:
     decision = decide({"name": "all", "release": {"arrays": ["*"]}}, {"name": "none", "release": {}})
-    assert "policies all and none of budapest both apply to it, with a different release" in decision.message
+    assert decision.message.startswith(
+        'Rules "all" and "none" on budapest both apply to this training, but each has a different release.'
+    )

@@ -44,14 +44,14 @@ def test_rules_that_allow_packages(fields: dict[str, Any]) -> None:
 @pytest.mark.parametrize(
     ("fields", "cause"),
     [
-        ({"images": ["client:1"]}, "names images and no packages"),
-        ({"packages": {"names": []}}, "does not allow the packages scikit-learn, scipy;"),
-        ({"apps": {"digests": [DIGEST]}, "packages": {"names": ["scipy"]}}, "the packages scikit-learn;"),
+        ({"images": ["client:1"]}, "lists images and no packages"),
+        ({"packages": {"names": []}}, 'does not allow the packages "scikit-learn", "scipy".'),
+        ({"apps": {"digests": [DIGEST]}, "packages": {"names": ["scipy"]}}, 'the packages "scikit-learn".'),
         (
             {"packages": {"maximumSize": "49M"}},
-            "allows 49.0 MB of packages and files, and this app brings 50.0",
+            "allows at most 49.0 MB of packages and files, but this app brings 50.0",
         ),
-        ({"packages": {"maximumSize": "0"}}, "allows 0 B"),
+        ({"packages": {"maximumSize": "0"}}, "allows at most 0 B"),
     ],
 )
 def test_rules_that_refuse_packages_still_allow_an_app_without_any(
@@ -69,7 +69,7 @@ def test_a_rule_for_signed_apps_must_name_packages() -> None:
     keys = {policy.SIGNING_KEYS: {"board": pem.decode()}}
     request = dataclasses.replace(BRINGING, signatures=None, config_maps=keys)
     signed = {"signedBy": ["board"]}
-    assert "names signers and no packages" in decide(request, apps=signed).message
+    assert "lists signers and no packages" in decide(request, apps=signed).message
     assert isinstance(decide(request, apps=signed, packages={"names": ["*"]}), decision.Allowed)
 
 

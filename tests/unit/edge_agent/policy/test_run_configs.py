@@ -50,7 +50,7 @@ def test_any_other_or_missing_value_is_refused_by_name(name: str, value: object)
     settings = {key: stated for key, stated in (GOOD | {name: value}).items() if stated is not None}
     refused = decide(settings)
     assert isinstance(refused, decision.Refused)
-    assert f" {name}" in refused.message and "spec.app.runConfig" in refused.message
+    assert f' "{name}"' in refused.message and "spec.app.runConfig" in refused.message
 
 
 def test_an_empty_run_config_allows_only_the_defaults() -> None:

@@ -60,7 +60,7 @@ def test_masks_lift_no_release() -> None:
 @pytest.mark.parametrize(
     ("changes", "cause"),
     [
-        ({"privacy": {}}, "set spec.privacy.secureAggregation: Required"),
+        ({"privacy": {}}, "Set spec.privacy.secureAggregation: Required"),
         ({"config_maps": {}}, "hanse-known-members has 0 of 2 keys"),
         ({"config_maps": {gate_terms.KNOWN_MEMBERS: {"a": KEYS[0], "b": KEYS[0]}}}, "has 1 of 2 keys"),
         ({"config_maps": {gate_terms.KNOWN_MEMBERS: {"east": KEYS[0][:-1]}}}, "entry east"),

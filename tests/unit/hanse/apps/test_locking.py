@@ -427,7 +427,7 @@ def test_an_owner_sees_versions_sizes_and_licences(tmp_path: Path, session: Sess
     ]
 
     refused = testing.CliRunner().invoke(root.app, command, catch_exceptions=False)
-    assert refused.exit_code == 1 and "does not allow the packages curves;" in refused.output
+    assert refused.exit_code == 1 and 'does not allow the packages "curves".' in refused.output
     assert re.search(r"  curves 1\.0, \d+ B, licence not read", refused.output)
     listed = testing.CliRunner().invoke(root.app, [*command, "--licences"], catch_exceptions=False)
     assert re.search(r"  survival 1\.0, \d+ B, MIT", listed.output)

@@ -57,7 +57,8 @@ def test_a_start_without_its_quorum_names_who_refused():
     members = tuple(events.RosterEntry(node, f"edge-{node:02}") for node in (1, 2, 3))
     output = machine.handle(events.RosterChanged(members, 0), events.NodeConnected(1, 0))
     assert messages_of(output) == [
-        "demo/hospitals waits to start: 1 of 3 clusters connected, quorum is 2, waiting for edge-02 edge-03"
+        "demo/hospitals has not started yet: 1 of 3 clusters connected (2 required), "
+        "waiting for edge-02 edge-03"
     ]
     denied = events.RosterEntry(
         3, "edge-03", expected=False, reason="PolicyDenied", message="no rule allows it."
@@ -67,8 +68,8 @@ def test_a_start_without_its_quorum_names_who_refused():
         machine.handle(events.NodeRemoved(2, "AppNotLoadable", "no torch", 5)), instructions.FailTraining
     )
     assert describe(failed).startswith(
-        "demo/hospitals cannot start: 1 cluster can take part, quorum is 2, missing edge-02 (AppNotLoadable: "
-        "no torch), edge-03 (PolicyDenied: no rule allows it); "
+        "demo/hospitals cannot start because 1 cluster can participate, but 2 are required. "
+        "Missing: edge-02 (AppNotLoadable: no torch), edge-03 (PolicyDenied: no rule allows it); "
     )
 
 
@@ -123,8 +124,8 @@ def test_a_quorum_that_is_missed_names_who_is_missing_and_what_to_do():
     (failed,) = only(machine.handle(events.TimePassed(101)), instructions.FailTraining)
     assert failed.reason is reasons.TrainingReason.DEADLINE_EXCEEDED
     assert describe(failed).startswith(
-        "round 1 of demo/hospitals: 1 of 3 clusters reported, quorum is 2, missing edge-02 and edge-03 "
-        "(no reply within 100 s); raise spec.round.deadlineSeconds, then "
+        "round 1 of demo/hospitals: 1 of 3 clusters reported, but 2 are required. "
+        "Missing: edge-02 and edge-03 (no reply within 100 s); raise spec.round.deadlineSeconds, then "
     )
     machine = machine_of(3)
     machine.handle(push("b", ("a", 1), ("b", 2), ("c", 3)), reply("a", 1, BAD))
@@ -200,7 +201,7 @@ def test_a_client_that_its_cluster_holds_up_is_waited_for_until_the_start_deadli
 
     assert instructions.StartApp() in machine().handle(events.NodeConnected(2, 5))
     (failed,) = only(machine().handle(events.TimePassed(60)), instructions.FailTraining)
-    assert "missing edge-02 (VolumeNotMounted: A PVC of the pod is not bound)" in failed.message
+    assert "Missing: edge-02 (VolumeNotMounted: A PVC of the pod is not bound)" in failed.message
 
 
 def test_client_that_connects_before_the_roster_names_it_counts_once_named():
@@ -593,7 +594,7 @@ def test_a_quorum_that_a_held_up_client_costs_names_what_holds_it_up():
     machine = with_one_away(quorum=3)
     machine.handle(roster(1, 2, 3, now=3, coming=3), reply("a", 1), reply("b", 2))
     (failed,) = only(machine.handle(events.TimePassed(101)), instructions.FailTraining)
-    assert "missing edge-03 (no reply within 100 s, Unschedulable: No node has room)" in failed.message
+    assert "Missing: edge-03 (no reply within 100 s, Unschedulable: No node has room)" in failed.message
 
 
 def test_after_a_restart_a_client_that_is_being_started_is_waited_for():

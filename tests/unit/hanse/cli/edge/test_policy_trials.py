@@ -65,7 +65,7 @@ def test_a_packed_training_gets_the_same_answer(policy_test, tmp_path):
 
 
 def test_a_refusal_has_its_cause(policy_test):
-    assert "allows 2 rounds" in policy_test([{"name": "short", "limits": {"rounds": 2}}], code=1)
+    assert "allows at most 2 rounds" in policy_test([{"name": "short", "limits": {"rounds": 2}}], code=1)
     assert "offers no dataset lungs" in policy_test([FILTERED], "--set", "spec.dataset=lungs", code=1)
     assert "has 5" in policy_test(
         [{"name": "many", "release": {"minimumExamples": 11}}], "--examples", "5", code=1
@@ -94,7 +94,7 @@ def test_it_says_why_a_training_without_rounds_gets_no_metrics(policy_test, tmp_
 
 def test_it_tells_about_attestation(policy_test):
     rules = [{"name": "attested", "privacy": {"attestation": {"knownMembers": 1}}}]
-    assert "demands an attested aggregator" in policy_test(rules, code=1)
+    assert "requires an attested aggregator" in policy_test(rules, code=1)
     text = policy_test(rules, "--set=spec.confidential=Required", "--set=spec.model.store=s3://models")
     assert "hanse-aggregators lacks measurements, images, minimumTcb" in text
 
@@ -156,7 +156,7 @@ def test_it_says_who_chooses_the_settings_of_a_trusted_app(policy_test):
     assert "Rule read: The hub chooses the other settings that match *." in text
     assert "Rule open: The hub chooses the app's settings." in text
     fixed = trusting | {"runConfig": {"fixed": {"label": "sick"}}}
-    assert 'allows only "sick" for the setting label' in policy_test([fixed], code=1)
+    assert 'allows only "sick" for the setting "label"' in policy_test([fixed], code=1)
 
 
 def test_each_override_is_tried_because_only_the_hub_knows_the_labels(policy_test):

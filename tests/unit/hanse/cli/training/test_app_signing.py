@@ -105,7 +105,7 @@ def test_a_rejection_by_cosign_with_an_ed25519_key_outweighs_a_signature(name):
     run("app sign app --key board.key")
     rules = [RULE | {"apps": {"signedBy": ["board", "ed25519"]}}]
     assert isinstance(decided(rules=rules), decision.Allowed)
-    assert "ed25519 has rejected" in decided(rules=rules, options=f"--signature {name}.json").message
+    assert '"ed25519" has rejected' in decided(rules=rules, options=f"--signature {name}.json").message
     save(ed25519.Ed25519PrivateKey.generate())
     assert "Rejected" not in run(f"app verify app --key board.pub --signature {name}.json", 1).stdout
 
@@ -159,21 +159,21 @@ def test_a_rejection_is_no_signature_and_outweighs_one():
     run("app sign app --key board.key --to earlier.json")
     run("app sign app --key board.key --review Rejected --reviewer Ada --note leaks")
     assert "Rejected by Ada" in run("app verify app --key board.pub", 1).stdout
-    assert "board has rejected" in decided().message
-    assert "board has rejected" in decided(options="--signature earlier.json").message
+    assert '"board" has rejected' in decided().message
+    assert '"board" has rejected' in decided(options="--signature earlier.json").message
 
 
 @pytest.mark.parametrize(
     ("changes", "expected"),
     [
-        ({"image": "other/client:1"}, "the edge's own client image only"),
+        ({"image": "other/client:1"}, "only in the edge's own client image"),
         ({"client_app": "other:app"}, "installed in an image has no signature"),
-        ({"use": decision.Use.SERVICE, "predictor": "other:run"}, "leave out spec.predictor"),
+        ({"use": decision.Use.SERVICE, "predictor": "other:run"}, "Remove spec.predictor"),
         ({"app_digest": "sha256:" + "0" * 64}, "no such signature"),
         ({"config_maps": {}}, "has no such public key"),
         (
             {"rules": [{"name": "all"}, {"name": "no", "effect": "Deny", "apps": RULE["apps"]}]},
-            "denies apps signed by board",
+            'denies apps signed by "board"',
         ),
     ],
 )
