@@ -336,3 +336,20 @@ def test_a_client_stops_while_another_edge_hangs_and_outlasts_the_coordinator(st
     slow.fault = ""
     story.step(story.world.restart_coordinator(1), 200)
     assert story.shown == ("Completed", "AllRoundsDone"), story.message
+
+
+def test_edges_keep_their_state_until_the_status_has_recorded_the_end(story: Story) -> None:
+    story.train()
+    while story.training.current_round < aggregators.ROUNDS:
+        story.step(None, 1)
+    kiel, uid = story.world.edges["kiel"], story.training.uid
+    kiel.is_cut_off = True
+    while story.training.phase != "Waiting":
+        story.step(None, 10)
+    kiel.is_cut_off = False
+    for _ in range(10):
+        story.world.disturb_api_server("refuses")
+        story.step(None, 10)
+    assert story.training.phase == "Waiting" and uid in kiel.saved_states
+    story.step(None, 2 * world.API_FAULT_SECONDS)
+    assert story.shown == ("Completed", "AllRoundsDone") and uid not in kiel.saved_states

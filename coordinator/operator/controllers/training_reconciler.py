@@ -88,8 +88,12 @@ class TrainingReconciler:
         snap, plan = planned
         training, now = snap.training, self._now()
 
-        # 3. Apply the plan to the edges' assignments and to the aggregator.
-        self._assignments.replace(training.uid, plan.assignments)
+        # 3. Apply the plan to the edges' assignments and to the aggregator. An edge deletes the state of a
+        # withdrawn assignment, so the last withdrawal waits until the status has recorded the end.
+        has_ended = plan.stage is desired.Stage.ENDED
+        is_last_withdrawal = has_ended and not plan.assignments
+        if not is_last_withdrawal:
+            self._assignments.replace(training.uid, plan.assignments)
         has_new_aggregator = await self._aggregators.apply(snap, plan)
         if has_new_aggregator and _was_running(training):
             return Result(requeue_at=now, holds_assignments=True)  # plan again, with that aggregator
@@ -99,10 +103,11 @@ class TrainingReconciler:
         expects_reports = plan.aggregator_wanted or plan.stage is desired.Stage.STOPPING
         if reconnect_deadline > now and expects_reports and _was_running(training):
             return Result(requeue_at=reconnect_deadline, holds_assignments=True)
-        has_ended = plan.stage is desired.Stage.ENDED
         if not await self._statuses.update(state, snap, plan):
             # Withdrawing the assignments would drop the edges' reports, which the final status needs.
             return Result(requeue_at=now + CONFLICT_SECONDS, holds_assignments=has_ended)
+        if is_last_withdrawal:
+            self._assignments.replace(training.uid, {})
         if snap.aggregator.progress.finished is not None:
             await self._aggregators.confirm_end(snap, plan)
 
