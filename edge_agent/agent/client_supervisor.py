@@ -265,7 +265,6 @@ class Supervisor:
             reason=LogReason.DATASET_DIVIDED,
             dataset=group.offer.name,
             detail=summary.notes,
-            notes=list(summary.note_list),
         )
         return order.model_copy(update={"numbered_digest": summary.numbered_digest})
 

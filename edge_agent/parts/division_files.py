@@ -13,7 +13,6 @@ from federation.api import dataset_privacy
 
 MAXIMUM_TEXT_CHARACTERS = 900
 """A summary must fit into the termination message of a pod."""
-NOTE_SEPARATOR = "; "
 
 
 class PartitionRequest(pydantic.BaseModel):
@@ -49,15 +48,10 @@ class Summary(pydantic.BaseModel):
     """The outcome of a division, for the owner.
 
     numbered_digest: of the tables whose rows are assigned by number. A new row moves others there.
-    note_list: what the division has assumed, left out or changed.
+    notes: what the division has assumed, left out or changed.
     """
 
     numbered_digest: str = ""
     empty_parts: int = 0
-    note_list: tuple[str, ...] = ()
+    notes: str = ""
     problem: str = ""
-
-    @property
-    def notes(self) -> str:
-        """All notes in one line, as the dataset's status shows them."""
-        return NOTE_SEPARATOR.join(self.note_list)

@@ -77,12 +77,12 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
             lines.write(target)
         count = f"the trainer gets {len(lines):,} persons"
         return division_files.Summary(
-            numbered_digest=numbered.digest(), note_list=_list_notes(notes, count, merges, spellings)
+            numbered_digest=numbered.digest(), notes=_sentence(notes, count, merges, spellings)
         )
     return division_files.Summary(
         numbered_digest=numbered.digest(),
         empty_parts=privacy.parts - len(filled),
-        note_list=_list_notes(notes, spellings),
+        notes=_sentence(notes, spellings),
     )
 
 
@@ -151,19 +151,14 @@ class _NumberedTables:
         return self._hash.hexdigest()
 
 
-def _list_notes(notes: Mapping[str, Sequence[str]], *first: str) -> tuple[str, ...]:
-    """Return the notes about all tables, cut off where they would exceed a summary's length.
+def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
+    """Return the notes about all tables as one bounded text.
 
     notes: the tables for each note.
     """
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
-    kept, characters_left = [], division_files.MAXIMUM_TEXT_CHARACTERS
-    for line in filter(None, (*first, *lines)):
-        if characters_left <= 0:
-            break
-        kept.append(line.encode(errors="replace").decode()[:characters_left])
-        characters_left -= len(line) + len(division_files.NOTE_SEPARATOR)
-    return tuple(kept)
+    sentence = "; ".join(filter(None, (*first, *lines))).encode(errors="replace").decode()
+    return sentence[: division_files.MAXIMUM_TEXT_CHARACTERS]
 
 
 def _files(directory: Path, root: Path, above: tuple[Path, ...] = ()) -> Iterator[Path]:

@@ -45,7 +45,6 @@ CATALOGUE: Mapping[str, str] = MappingProxyType(
         "reason": "why, as one CamelCase word of the catalogue of reasons or denials",
         "message": "why, as a sentence for people",
         "detail": "what else is known, e.g. the other side's sentence",
-        "notes": "what the division of a dataset has assumed, left out or changed, as a list",
         "code": "name of a gRPC status code",
         "error": "text of the error that was met",
         "exception": "traceback, made from exc_info",

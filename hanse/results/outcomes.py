@@ -338,17 +338,6 @@ def _removed(log: Path) -> str:
     return ""
 
 
-def read_division_notes(directory: Path, edge: str) -> list[str]:
-    """Return the notes of an edge's last division, from its agent's log; empty if the log has no list."""
-    try:
-        with (directory / LOGS / f"{edge}.log").open("rb") as lines:
-            divisions = list(log_reasons.select(lines, LogReason.DATASET_DIVIDED))
-    except OSError:
-        return []
-    notes = divisions[-1].get("notes") if divisions else None
-    return [str(note) for note in notes] if isinstance(notes, list) else []
-
-
 def has_begun(directory: Path) -> bool:
     """Whether this directory belongs to a run, which may still be running or may have been interrupted."""
     return (directory / LOCK_FILE).is_file()

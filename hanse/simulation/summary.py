@@ -181,7 +181,7 @@ def _lines(
     ]:
         yield "kept model", f"{'  '.join(kept_values)}  (round {kept_round})"
     yield from data_use.lines(data_use.of_card(outcomes.card(Path(outcome.results))))
-    yield from _privacy(outcome.privacy, Path(outcome.results))
+    yield from _privacy(outcome.privacy)
     seconds, moved = outcome.seconds, outcome.bytes
     if outcome.rounds:
         rounds = f"{seconds['rounds']:.1f} s for {outcome.rounds} round{'s' if outcome.rounds > 1 else ''}"
@@ -243,7 +243,7 @@ def _find_last_value(outcome: outcomes.Outcome, phase: str, name: str) -> float:
     return math.nan if value is None else float(value)
 
 
-def _privacy(privacy: dict[str, Any], results: Path) -> Iterator[tuple[str, str]]:
+def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:
     for name, value in privacy.get("exactMetrics", {}).items():
         baseline = privacy["withoutPrivacy"].get(name, math.nan)
         yield (
@@ -261,9 +261,7 @@ def _privacy(privacy: dict[str, Any], results: Path) -> Iterator[tuple[str, str]
     )
     clusters_by_note: dict[str, list[str]] = {}
     for budget in privacy.get("budgets", ()):
-        # Without the agent's list, as in the log of 0.9.0, the report's text counts as one note.
-        notes = outcomes.read_division_notes(results, budget["cluster"]) or [budget.get("division", "")]
-        for note in filter(None, notes):
+        for note in filter(None, budget.get("division", "").split("; ")):
             clusters_by_note.setdefault(note, []).append(budget["cluster"])
     yield from (("parts", f"{note} ({sentences.listed(names)})") for note, names in clusters_by_note.items())
     if missing := sum(budget["missingReplies"] for budget in privacy.get("budgets", ())):

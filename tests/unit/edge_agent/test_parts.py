@@ -188,11 +188,11 @@ def test_the_owner_reads_what_was_left_out_or_changed(tmp_path):
     privacy = dataset_privacy.DatasetPrivacy(record_key="id")
     assert partitioning.divide(
         division_files.PartitionRequest(source=tmp_path, privacy=privacy, secret="s")
-    ).note_list == (
+    ).notes.split("; ") == [
         "t.csv: the lines above the header are emptied",
         "t.csv: its totals are left out",
         "t.csv: each part renumbers its rows",
-    )
+    ]
 
 
 def test_parquet_parts_keep_the_index_and_the_ordered_categories_of_pandas(tmp_path):

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from hanse.results import live_status, outcomes
+from hanse.results import live_status
 from hanse.simulation import resuming, summary
 from hanse.simulation.local import checkpoints
 from tests.fakes.ended_runs import outcome
@@ -32,28 +32,6 @@ def test_curves_leave_gaps(value: float | None) -> None:
     ]
 
     assert summary.curves(outcome(metrics=metrics)) == {"loss": [(2, 1.0)]}
-
-
-def test_summary_groups_the_notes_of_divisions_without_splitting_them(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """A file's name may contain the separator. The log of ulm is missing, so its text stays whole."""
-    header, totals = "a; b.csv: all parts get line 1 as the header", "c.csv: its totals are left out"
-    notes_by_edge = {"bern": [header, totals], "kiel": [header], "ulm": ["first", "second"]}
-    (tmp_path / outcomes.LOGS).mkdir()
-    for edge in ("bern", "kiel"):
-        entry = {"reason": "DatasetDivided", "notes": notes_by_edge[edge]}
-        (tmp_path / outcomes.LOGS / f"{edge}.log").write_text(json.dumps(entry))
-    amounts = {"epsilon": "3", "spentEpsilon": "3", "leftEpsilon": "0", "unit": "row", "delta": "1e-5"}
-    budgets = [
-        {"cluster": edge, "division": "; ".join(notes), "missingReplies": 0, **amounts}
-        for edge, notes in notes_by_edge.items()
-    ]
-
-    summary.show(Console(width=500), outcome(results=str(tmp_path), privacy={"budgets": budgets}), HERE)
-
-    lines = [line.strip().removeprefix("parts").strip() for line in capsys.readouterr().out.splitlines()]
-    assert {f"{header} (bern, kiel)", f"{totals} (bern)", "first; second (ulm)"} <= set(lines)
 
 
 def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
