@@ -16,6 +16,7 @@ theme:
   name: material
   font: false
   features: [navigation.tabs, navigation.footer, content.code.copy, search.highlight]
+extra_css: [site.css]
 markdown_extensions:
   - toc: {permalink: true}
   - pymdownx.superfences:

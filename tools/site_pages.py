@@ -1,7 +1,7 @@
 """Hooks with which MkDocs builds a site from pages that are written to be read in the repository.
 
-They add the pages from outside docs/, show the example manifests below their index, and correct the links
-that leave docs/.
+They add the pages from outside docs/, show the example manifests below their index, wrap long messages, and
+correct the links that leave docs/.
 """
 
 import os
@@ -23,6 +23,15 @@ ROOT_PAGES = {
 """The pages outside docs/, by their names in the site."""
 
 RELATIVE_LINK = re.compile(r"\[([^\]]*)\]\((?![a-z]+:|#)([^)\s#]+)(#[^)\s]*)?\)")
+FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+
+
+def mark_sentences(fence):
+    """Give an output without columns a class, so that site.css wraps its lines."""
+    language, text = fence.groups()
+    if language or re.search(r"\S {3,}\S", text):
+        return fence[0]
+    return f"```{{.text .sentences}}\n{text}```"
 
 
 def on_files(files, config):
@@ -55,4 +64,4 @@ def on_page_markdown(markdown, page, config, files):
 
     # A command in a numbered list has seven spaces in CommonMark, and needs eight in Python-Markdown.
     markdown = re.sub(r"(?<=\n\n)(?: {7}\S.*\n)+", lambda block: re.sub(r"(?m)^ ", "  ", block[0]), markdown)
-    return RELATIVE_LINK.sub(corrected, markdown)
+    return RELATIVE_LINK.sub(corrected, FENCE.sub(mark_sentences, markdown))
