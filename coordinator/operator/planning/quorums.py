@@ -76,7 +76,7 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         )
     elif len(agreed) >= minimum:
         reason = TrainingReason.ENOUGH_CLUSTERS
-        message = f"{len(agreed)} of {len(placed)} selected clusters take part, {minimum} needed."
+        message = f"{len(agreed)} of {len(placed)} selected clusters are participating ({minimum} required)."
     elif snap.aggregator.started and not must_pause:
         reason, message = _explain_loss(snap, memberships, agreed)
     else:
@@ -119,12 +119,13 @@ def _explain_wait(
     placed = [membership for membership in memberships if membership.placed]
     if not memberships and snap.training.spec.clusters.selector == meta.LabelSelector():
         return TrainingReason.NO_CLUSTER_SELECTED, (
-            f"The federation has no cluster, {minimum} needed. Invite one with `hanse token create`."
+            f"The federation has no clusters, but the training requires {minimum}. Invite one with "
+            "`hanse token create`."
         )
     selected = [membership for membership in memberships if membership.reason != Reason.NOT_SELECTED]
     if not selected:
         return TrainingReason.NO_CLUSTER_SELECTED, (
-            f"No cluster of the federation matches the selector, {minimum} needed. Let clusters join with "
+            f"No cluster matches the selector, but the training requires {minimum}. Add clusters with "
             "`hanse join`, or widen spec.clusters.selector."
         )
     if len(available) >= minimum:

@@ -244,13 +244,13 @@ def test_rounds_of_an_apps_own_server_app_are_no_rule() -> None:
 QUORUM: dict[str, tuple[dict[str, Any], str]] = {
     "no cluster has joined": (
         {"training": scene.training(spec={"clusters": {"minimum": 2}})},
-        "False NoClusterSelected: The federation has no cluster, 2 needed. Invite one with "
-        "`hanse token create`.",
+        "False NoClusterSelected: The federation has no clusters, but the training requires 2. Invite "
+        "one with `hanse token create`.",
     ),
     "no cluster": (
         {"clusters": (scene.cluster("x", labels={}),)},
-        "False NoClusterSelected: No cluster of the federation matches the selector, 2 needed. Let clusters "
-        "join with `hanse join`, or widen spec.clusters.selector.",
+        "False NoClusterSelected: No cluster matches the selector, but the training requires 2. Add "
+        "clusters with `hanse join`, or widen spec.clusters.selector.",
     ),
     "no dataset": (
         {"clusters": tuple(scene.cluster(name, offered={}) for name in "ab")},
@@ -305,7 +305,7 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "enough": (
         {"clusters": THREE, "reports": scene.running("a", "b")},
-        "True EnoughClusters: 2 of 3 selected clusters take part, 2 needed.",
+        "True EnoughClusters: 2 of 3 selected clusters are participating (2 required).",
     ),
     "lost": (
         {
