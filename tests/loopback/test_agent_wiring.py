@@ -568,3 +568,14 @@ async def test_a_trainer_gets_the_declared_count_and_only_the_owner_reads_a_prob
         pin.write_text(pin.read_text().replace(',"ignores_zeros":false', ""))  # as 0.7.0 has written it
         edge.assign(ours)
         assert (await divide(edge, ours))["ignores_zeros"]
+
+
+async def test_an_edge_that_keeps_state_in_pods_cannot_meet_an_idle_limit(edge: WiredEdge) -> None:
+    await edge.declare()
+    await edge.allow(ONCOLOGY, trainings=CARDIOLOGY, limits={"idleSeconds": 60})
+    limited, unlimited = edge.training(idle_seconds=60), edge.training("oncology", idle_seconds=60)
+    async with edge.running({"client_state": "pod"}):
+        edge.assign(limited, unlimited)
+        await edge.hear(limited, "REFUSED", "client_state: pod")
+        await edge.set_pod(await edge.wait_for_job(name_client(unlimited)), "Running", running={})
+        await edge.hear(unlimited, "RUNNING", "keeps running when it is idle")
