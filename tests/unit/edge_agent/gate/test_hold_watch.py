@@ -69,3 +69,26 @@ async def test_only_holds_about_a_connection_end_with_their_route(tmp_path: path
         open_hold_file(tmp_path, name).show(hold)
     await create_watch(tmp_path, tmp_path, "open").check(0)
     assert holds.read_all(tmp_path) == {"open": NO_NETWORK, "limited": DAILY_LIMIT}
+
+
+async def test_a_route_stays_held_until_the_probe_can_be_written(tmp_path: pathlib.Path) -> None:
+    state, hold_file = tmp_path / "unmounted", open_hold_file(tmp_path)
+    watch = create_watch(tmp_path, state)
+    hold_file.show(holds.NO_DISK)
+    await watch.check(0)
+    with pytest.raises(OSError, match="No such file"):
+        await watch.check(3600)
+    assert hold_file.read() == holds.NO_DISK
+    state.mkdir()
+    await watch.check(3601)
+    assert hold_file.read() is None and not list(state.iterdir())
+
+
+@pytest.mark.parametrize(("working_seconds", "next_delay"), [(599, 10), (600, 5)])
+async def test_the_backoff_starts_over_only_after_ten_minutes_without_a_hold(
+    tmp_path: pathlib.Path, working_seconds: int, next_delay: int
+) -> None:
+    watch, hold_file = create_watch(tmp_path, tmp_path), open_hold_file(tmp_path)
+    released_at = 10_000 + await wait_for_release(watch, hold_file, 10_000)
+    await watch.check(released_at + working_seconds)
+    assert await wait_for_release(watch, hold_file, released_at + working_seconds) == next_delay
