@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import re
 import sqlite3
 from pathlib import Path
 from typing import Any
@@ -88,11 +89,14 @@ def main(grid, context):
         told += [result.evaluate_metrics_serverapp]
     told = [{number: dict(record) for number, record in metrics.items()} for metrics in told]
     told += [best, list(getattr(made, "rounds", ())), seen]
-    pathlib.Path(context.run_config["signals"], "result.json").write_text(json.dumps(told))
+    pathlib.Path("result.json").write_text(json.dumps(told))
 '''
 
 LONG_SERVER_APP = '''
-"""Many rounds of a model of 800 kB; writes down how large the journal is, and what is aggregated."""
+"""Many rounds of a model of 800 kB; prints how large the journal is, and what is aggregated.
+
+A file would not do. A snapshot resets one in the working directory, and one elsewhere prevents snapshots.
+"""
 
 import contextlib
 import pathlib
@@ -105,23 +109,18 @@ app = ServerApp()
 
 
 class Counting(strategy.FedAvg):
-    def __init__(self, signals):
-        super().__init__(min_train_nodes=2, min_evaluate_nodes=2, min_available_nodes=2)
-        self.signals = signals
-
     def aggregate_train(self, server_round, replies):
         size = 0
-        for path in pathlib.Path("../journal").rglob("*"):
+        for path in (pathlib.Path.cwd().parent / "journal").rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # the journal is written, and cut, meanwhile
                 size += path.stat().st_size
-        with pathlib.Path(self.signals, "rounds").open("a") as file:
-            file.write(f"{server_round} {size}\\n")
+        print(f"aggregates round {server_round} with a journal of {size} bytes", flush=True)
         return super().aggregate_train(server_round, replies)
 
 
 @app.main()
 def main(grid, context):
-    Counting(context.run_config["signals"]).start(
+    Counting(min_train_nodes=2, min_evaluate_nodes=2, min_available_nodes=2).start(
         grid=grid,
         initial_arrays=ArrayRecord({"large": Array(np.zeros(100_000))}),
         num_rounds=int(context.run_config["rounds"]),
@@ -171,7 +170,8 @@ def test_the_same_model_from_a_snapshot(strategy: str, tmp_path: Path, start: An
     kills = {"aggregator.batch-sent": 8, "aggregator.batch-closed": 13, "aggregator.snapshot-counts": 5}
     path = scenario(tmp_path / "killed", strategy)
     run = killed(tmp_path / "killed", start, path, kills, deaths.EACH_ROUND)
-    results = [(tmp_path / name / "signals" / "result.json").read_text() for name in ("reference", "killed")]
+    models = [Path(ended.report["model"]["path"]) for ended in (uninterrupted, run)]
+    results = [(model.parent / "files" / "result.json").read_text() for model in models]
     assert results[0] == results[1]
     assert run.report["model"]["sha256"] == uninterrupted.report["model"]["sha256"]
     assert run.report["metrics"] == uninterrupted.report["metrics"]
@@ -189,8 +189,9 @@ def test_neither_the_journal_nor_going_on_grows_with_the_rounds(tmp_path: Path, 
     path = scenario(tmp_path, "", LONG_SERVER_APP, rounds)
     rule = f"replies_bytes={4 * mega},times_its_size=4,rounds=1000"
     killed(tmp_path, start, path, {"aggregator.app-ended": 1}, rule)
-    lines = (tmp_path / "signals" / "rounds").read_text().splitlines()
-    sizes = [(int(number), int(size)) for number, size in (line.split() for line in lines)]
+    log = (tmp_path / "kept" / "logs" / "aggregator.log").read_text()
+    printed = re.findall(r"aggregates round (\d+) with a journal of (\d+) bytes", log)
+    sizes = [(int(number), int(size)) for number, size in printed]
     assert [number for number, _ in sizes[:rounds]] == list(range(1, rounds + 1))
     assert max(size for _, size in sizes) < 21 * mega
     (restored_round,) = restored(tmp_path)

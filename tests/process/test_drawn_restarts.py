@@ -63,6 +63,8 @@ def test_the_model_is_the_same_or_a_condition_says_why_not(draw: draws.Draw, tmp
     run = simulate(draw, tmp_path / "restarted", has_restart=True)
 
     assert (run.place / "signals/crash").exists(), run.diagnostics()
+    log = (run.place / "kept/logs/aggregator.log").read_text()
+    assert "outside its working directory" not in log, "the faults must not prevent snapshots"
     if draw.difference == "app-differs":
         assert (run.report["state"], run.report["reason"]) == ("Failed", "ResumeDiverged"), run.diagnostics()
         assert "Train of round 2, sends something else" in run.report["message"]

@@ -108,7 +108,7 @@ app = ServerApp()
 class Counting(FedBuff):
     def aggregate_train(self, server_round, replies):
         size = 0
-        for path in pathlib.Path("../journal").rglob("*"):
+        for path in (pathlib.Path.cwd().parent / "journal").rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # the journal is written, and cut, meanwhile
                 size += path.stat().st_size
         print("JOURNAL", server_round, size, flush=True)

@@ -30,8 +30,6 @@ TEST_SET = np.zeros(70_000_000, np.uint8)
 
 @app.main()
 def main(grid, context):
-    signals = pathlib.Path(context.run_config["signals"])
-
     def evaluate(number, arrays):
         np.save(f"round-{number}.npy", arrays["0"].numpy())
         if number != 3:  # the checkpoint of round 1 stays, as if it were the best
@@ -39,16 +37,16 @@ def main(grid, context):
         with open("history.csv", "a") as history:
             print(number, arrays["0"].numpy()[0], file=history)
         size = 0
-        for path in pathlib.Path("../journal/arrays").iterdir():
+        for path in (pathlib.Path.cwd().parent / "journal/arrays").iterdir():
             with contextlib.suppress(FileNotFoundError):
                 size += path.stat().st_size
-        with (signals / "sizes").open("a") as sizes:
-            print(size, file=sizes)
+        print("JOURNAL", size, flush=True)
 
     model = ArrayRecord([np.zeros(270_000, np.float32)])
     FedAvg(fraction_evaluate=0).start(grid, model, context.run_config["rounds"], evaluate_fn=evaluate)
     files = sorted([*pathlib.Path().glob("*.npy"), pathlib.Path("history.csv")])
-    (signals / "files").write_text(str([(f.name, hashlib.sha256(f.read_bytes()).digest()) for f in files]))
+    digests = [(file.name, hashlib.sha256(file.read_bytes()).digest()) for file in files]
+    pathlib.Path("digests.txt").write_text(str(digests))
 """
 ROUND_BYTES = 2 * 4 * 270_000
 
@@ -71,9 +69,13 @@ def test_a_checkpoint_in_each_of_200_rounds(tmp_path: Path, start: Any) -> None:
         place, start, write_scenario(place, 200), kills, f"replies_bytes={10 * ROUND_BYTES}"
     )
     assert run.report["model"]["sha256"] == undisturbed.report["model"]["sha256"]
-    assert (place / "signals/files").read_text() == (reference / "signals/files").read_text()
+    digests = [
+        Path(ended.report["model"]["path"]).parent / "files/digests.txt" for ended in (run, undisturbed)
+    ]
+    assert digests[0].read_text() == digests[1].read_text()
     assert len(test_compaction.restored(place)) == 2
-    assert max(map(int, (place / "signals/sizes").read_text().split())) < 40 * ROUND_BYTES
+    sizes = re.findall(r"JOURNAL (\d+)", (place / "kept/logs/aggregator.log").read_text())
+    assert len(sizes) >= 200 and max(map(int, sizes)) < 40 * ROUND_BYTES
     (index,) = (place / "kept").rglob(schema.INDEX)
     with contextlib.closing(sqlite3.connect(index)) as connection:
         assert dict(connection.execute("select name, value from facts"))["format"] == "4", "0.7.0 refuses it"

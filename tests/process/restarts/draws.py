@@ -80,8 +80,8 @@ class Draw:
         shutil.rmtree(scenario / "app/tiny")
         app = shutil.copytree(Path(__file__).with_name("app") / "drawn", scenario / "app/drawn")
         plan = dataclasses.asdict(self) | {"rounds": ROUNDS, "deadline_seconds": deadline_seconds}
-        plan |= {"signals": str(directory / "signals"), "has_restart": has_restart}
-        (app / "plan.json").write_text(json.dumps(plan))
+        (app / "plan.json").write_text(json.dumps(plan | {"has_restart": has_restart}))
+        (app / "signals.json").write_text(json.dumps(str(directory / "signals")))
         return scenario
 
 
