@@ -60,7 +60,8 @@ def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(t
     failed = running.complete(tmp_path, "simulate", scenario)
 
     summary = failed.stdout.partition("lab/tiny: Failed")[2]
-    assert "The model of round 1 is kept" in summary and "retry 1 of 1" not in summary, failed.diagnostics()
+    words = " ".join(summary.split())  # where lines wrap depends on how many edges had replied
+    assert "The model of round 1 is kept" in words and "retry 1 of 1" not in words, failed.diagnostics()
     (advice,) = re.findall(r"^then +\S*hanse (.*) +# a new run from the kept model", summary, re.MULTILINE)
     shutil.rmtree(scenario)
     federations.SimulationFiles(federations.honest(2), spec).write(scenario)
