@@ -6,7 +6,6 @@ import asyncio
 import dataclasses
 
 import pytest
-import structlog
 
 from edge_agent.agent import client_supervisor
 from edge_agent.agent.clients import client_workloads
@@ -94,21 +93,11 @@ async def started(tmp_path, request):
         task.cancel()
 
 
-async def end_division(runtime: FakeRuntime, problem: str = "", notes: tuple[str, ...] = ()) -> None:
+async def end_division(runtime: FakeRuntime, problem: str = "") -> None:
     name = (await runtime.started.get()).name
     del runtime.running[name]
-    summary = division_files.Summary(problem=problem, note_list=notes).model_dump_json()
+    summary = division_files.Summary(problem=problem).model_dump_json()
     runtime.happened.put_nowait(interface.Exited(name, int(bool(problem)), None, termination_message=summary))
-
-
-async def test_the_notes_of_a_division_are_logged_as_a_text_and_as_a_list(started) -> None:
-    """A simulation takes the text for its report, and the list for its summary."""
-    copies, backend, _ = started
-    with structlog.testing.capture_logs() as lines:
-        await end_division(backend.runtime, notes=("a; b.csv: first", "second"))
-        await anext(copies.events())
-    (line,) = (line for line in lines if line.get("reason") == "DatasetDivided")
-    assert (line["detail"], line["notes"]) == ("a; b.csv: first; second", ["a; b.csv: first", "second"])
 
 
 @pytest.mark.promise("Each copy of an app sees only its own persons, and the hub sees none of its failures")
