@@ -14,7 +14,7 @@ from edge_agent.policy import (
     verdicts,
 )
 from edge_agent.policy.decision import Request, Use
-from edge_agent.policy.findings import Check, Finding, format_choices, quote
+from edge_agent.policy.findings import Check, Finding, quote, quote_choices
 from federation.api import app_packages, gpus, meta, reasons, sentences
 
 _Reason = reasons.ClusterReason
@@ -192,11 +192,13 @@ def _check_schedule(request: Request, rule: rules.Rule, now: dt.datetime) -> Fin
         return None
     until = rules.find_next_opening(rule.windows, now)
     zone = rule.windows[0].zone if rule.windows else dt.UTC
-    opening = f"at {until.astimezone(zone):%Y-%m-%d %H:%M} {zone}" if until else "never"
+    outlook = "None of these windows will open"
+    if until is not None:
+        outlook = f"The next window opens at {until.astimezone(zone):%Y-%m-%d %H:%M} {zone}"
     return Finding(
         _Reason.OUTSIDE_SCHEDULE,
-        f"allows it only during {format_choices([window.text for window in rule.windows])}; it may run next "
-        f"{opening}",
+        f"allows this training only during {quote_choices([window.text for window in rule.windows])}. "
+        f"{outlook}",
         waits=True,
         until=until,
     )

@@ -35,7 +35,7 @@ from edge_agent.policy import (
     verdicts,
 )
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use, Waiting
-from edge_agent.policy.findings import name_rule
+from edge_agent.policy.findings import name_rule, quote_training
 from federation.api import approvals, reasons
 from federation.api import policy as api
 from federation.api import training as training_api
@@ -60,7 +60,10 @@ def decide_by_rules(
     decided = _decide_without_halts(request, candidates, now, policies)
     for rule in _sort_rules([rule for rule in candidates if rule.halts]):
         if isinstance(decided, Allowed) and selection.applies(request, rule, now):
-            message = f"the owner of {request.cluster} has halted the edge; it goes on when they end the halt"
+            message = (
+                f"The owner of {request.cluster} has halted the edge. "
+                "The training continues when the owner lifts the halt"
+            )
             return Waiting(_Reason.HALTED, rule.name, None, message)
     return decided
 
@@ -70,14 +73,14 @@ def _decide_without_halts(
 ) -> Decision:
     if policies == 0:
         message = (
-            f"{request.cluster} has no EdgePolicy, so nothing runs there; "
-            f"ask its owner to allow {request.namespace}/{request.training} in one"
+            f"{request.cluster} has no EdgePolicy, so it does not run any training. "
+            f"Ask the edge's owner to create one that allows {quote_training(request)}"
         )
         return Refused(_Reason.NO_POLICY, "", message)
     if request.use is Use.EVALUATION and (request.strategy, request.rounds) != (training_api.EVALUATION, 1):
         message = (
-            f"{request.cluster} evaluates a model only in one round of the strategy "
-            f"{training_api.EVALUATION}; remove the annotation hanse.dev/evaluates from the training"
+            f"{request.cluster} evaluates a model only in a single round of the {training_api.EVALUATION} "
+            "strategy. Remove the hanse.dev/evaluates annotation from the training"
         )
         return Refused(_Reason.POLICY_DENIED, "", message)
     ordered = _sort_rules(verdicts.mark_rejected_code(request, candidates))
@@ -109,7 +112,9 @@ def _find_veto(request: Request, ordered: Sequence[rules.Rule], now: dt.datetime
             return Refused(_Reason.POLICY_DENIED, rule.name, selection.describe_denial(request, rule))
     for rule in ordered:
         if rejection := next(verdicts.find_verdicts(request, rule, approvals.Result.REJECTED), None):
-            message = f"the owner of {request.cluster} has rejected it: {rejection.reason}"
+            message = (
+                f"The owner of {request.cluster} has rejected {quote_training(request)}: {rejection.reason}"
+            )
             return Refused(_Reason.POLICY_DENIED, "", message, rejection)
     return None
 
@@ -126,8 +131,8 @@ def _report_closest_rule(request: Request, obstacles: Sequence[checks.Obstacle])
     """Answer by the rule that has passed the most checks. Of two that wait, take the one that opens first."""
     if not obstacles:
         message = (
-            f"no policy of {request.cluster} has a rule that allows anything; "
-            f"ask its owner for an Allow rule for {request.namespace}/{request.training}"
+            f"No EdgePolicy on {request.cluster} has an Allow rule. "
+            f"Ask the edge's owner to add one for {quote_training(request)}"
         )
         return Refused(_Reason.POLICY_DENIED, "", message)
     never = dt.datetime.max.replace(tzinfo=dt.UTC)

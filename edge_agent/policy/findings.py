@@ -39,6 +39,10 @@ def quote(value: str) -> str:
     return f'"{value}"'
 
 
+def quote_training(request: Request) -> str:
+    return quote(f"{request.namespace}/{request.training}")
+
+
 def quote_choices(values: Sequence[str]) -> str:
     """Return the owner's values as alternatives, each in quotation marks."""
     return format_choices([quote(value) for value in values])

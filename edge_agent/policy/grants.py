@@ -144,7 +144,9 @@ def _add_attestation(request: Request, binding: Sequence[rules.Rule], decided: D
     try:
         demand = aggregators.demand_of(request.config_maps, rule.attested_members)
     except ValueError as error:
-        message = f"{request.cluster} cannot verify aggregators, because {error}; ask its owner to correct it"
+        message = (
+            f"{request.cluster} cannot verify aggregators because {error}. Ask the edge's owner to fix that"
+        )
         return Refused(_Reason.POLICY_DENIED, rule.name, message)
     return dataclasses.replace(decided, attestation=demand)
 

@@ -10,7 +10,15 @@ from edge_agent.policy import (
     rules,
 )
 from edge_agent.policy.decision import Request, Use
-from edge_agent.policy.findings import Check, Finding, format_choices, name_rule, quote, quote_choices
+from edge_agent.policy.findings import (
+    Check,
+    Finding,
+    format_choices,
+    name_rule,
+    quote,
+    quote_choices,
+    quote_training,
+)
 from federation.api import images, reasons
 from federation.api import policy as api
 from federation.api.text import globs
@@ -51,7 +59,7 @@ def describe_denial(request: Request, rule: rules.Rule) -> str:
         return f"{subject} cannot be enforced: {rule.unusable}. Ask the edge's owner to fix it"
     if not rule.denies:
         return (
-            f'{subject} denies serving the models of "{request.namespace}/{request.training}". '
+            f"{subject} denies serving the models of {quote_training(request)}. "
             "Ask the edge's owner to set `serve: Allow`"
         )
     stated = [
@@ -86,7 +94,7 @@ def check_training(request: Request, rule: rules.Rule, now: dt.datetime) -> Find
     return Finding(
         _Reason.POLICY_DENIED,
         f"allows only trainings that match {_format_trainings(rule)}, but this one is "
-        f'"{request.namespace}/{request.training}"{hub}. '
+        f"{quote_training(request)}{hub}. "
         "Ask the edge's owner to allow it, or use a matching namespace and name",
     )
 
@@ -115,7 +123,7 @@ def check_purpose(request: Request, rule: rules.Rule, now: dt.datetime) -> Findi
         return None
     return Finding(
         _Reason.POLICY_DENIED,
-        f"allows the purposes {quote_choices(rule.purposes or ())} only. Check spec.purpose, or ask the "
+        f"allows only the purposes {quote_choices(rule.purposes or ())}. Check spec.purpose, or ask the "
         "edge's owner",
     )
 

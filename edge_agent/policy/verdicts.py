@@ -42,7 +42,7 @@ def check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> find
         return None
     cause = ""
     if any(find_verdicts(request, rule, approvals.Result.APPROVED)):
-        cause = ", because the last one has expired"
+        cause = ", because the last approval has expired"
     elif rule.has_rejected_code:
         cause = ", because the owner has rejected this code before"
     elif any(
@@ -52,8 +52,8 @@ def check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> find
         cause = ", because it differs from what was approved"
     return findings.Finding(
         _Reason.APPROVAL_NEEDED,
-        f"asks for the owner's approval of {training}{cause}; "
-        f"the owner gives it with `hanse approve {training}`",
+        f"requires the owner's approval of {findings.quote(training)}{cause}. "
+        f"The owner can give it with `hanse approve {training}`",
         waits=True,
     )
 

@@ -89,7 +89,7 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         assert "\n  +# a note\n  +send(rows)\n" in shown
         assert "\\u202e" in shown.partition("Lines that may not look like what they are:\n  client.py")[2]
         await asyncio.to_thread(edge.reject, NAME, "It sends rows.")
-        await agent.hub.hear_state("REFUSED", "has rejected it: It sends rows.")
+        await agent.hub.hear_state("REFUSED", f'has rejected "{NAME}": It sends rows.')
         verdicts = list(await asyncio.to_thread(edge.decided))
         assert [(row["result"], bool(row.get("expires"))) for row in verdicts] == [
             ("Approved", True),
@@ -97,7 +97,7 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         ]
 
         await asyncio.to_thread(edge.withdraw, NAME)
-        await agent.hub.hear_state("WAITING", "asks for the owner's approval")
+        await agent.hub.hear_state("WAITING", "requires the owner's approval")
         with pytest.raises(Refused, match="neither an approval nor a rejection"):
             await asyncio.to_thread(edge.withdraw, NAME)
         lines = files.lines(files.segments(agent.paths.gate_state / files.DIRECTORY))

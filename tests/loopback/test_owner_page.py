@@ -126,11 +126,11 @@ async def test_an_owner_decides_about_what_the_page_shows(
         await owner_page.review(page, NAME)
         await expect(page.locator(".listing :is(del, ins)")).to_have_text(["rows = 2", "rows = 3"])
         await owner_page.confirm(page, "Reject…", "Reject", "Too many rows.")
-        await agent.hub.hear_state("REFUSED", "has rejected it: Too many rows.")
+        await agent.hub.hear_state("REFUSED", f'has rejected "{NAME}": Too many rows.')
         assert await verdicts(cluster) == [("Approved", second), ("Rejected", third)]
         await page.get_by_role("button", name=f"Withdraw: {NAME}").first.click()
         await page.locator("dialog").get_by_role("button", name="Withdraw").click()
-        await agent.hub.hear_state("WAITING", "asks for the owner's approval")
+        await agent.hub.hear_state("WAITING", "requires the owner's approval")
 
 
 @pytest.mark.full

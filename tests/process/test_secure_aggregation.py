@@ -167,7 +167,7 @@ def test_a_round_with_too_few_gates_left_ends_the_training_with_their_names(
     run = start("simulate", directory, "-o", "json", environment={patient.GRACE_VARIABLE: "2"})
     kill_at(run, tmp_path / "2-Arrivals", "edge-3.gate", "edge-3")
     assert run.wait() == 1
-    assert "at round 2: 2 gates have signed, 3 must, missing edge-3" in run.report["message"]
+    assert "at round 2: 2 gates have signed, 3 must. Missing: edge-3" in run.report["message"]
     assert "The model of round 1 is kept" in run.report["message"]
 
 

@@ -483,11 +483,11 @@ class MaskedGrid(grid.HanseGrid):
 
     def _give_up(self, attempt: _Attempt, cause: str) -> NoReturn:
         failures = sorted((self._clusters[node], why) for node, (_, why) in attempt.failures.items())
-        missing = f", missing {sentences.names_with_reasons(failures)}" if failures else ""
+        missing = sentences.list_missing(failures)
         when = f"round {attempt.number}" if attempt.number else "the start"
         self._driver.end(
             reasons.TrainingReason.TOO_FEW_MEMBERS,
-            f"Secure aggregation failed at {when}: {cause}{missing}; train again with more clusters",
+            f"Secure aggregation failed at {when}: {cause}{missing}. Train again with more clusters",
         )
 
 

@@ -102,14 +102,14 @@ def quorum_not_reached(
     remedy = "add more clusters, or lower spec.clusters.minimum"
     if quorum == 1:
         remedy = "fix the cause at a cluster, or add another one"
-    return Problem(f"{head}{_list_missing(missing)}", remedy)
+    return Problem(f"{head}{list_missing(missing)}", remedy)
 
 
 def _but_required(quorum: int) -> str:
     return "but 1 is required" if quorum == 1 else f"but {quorum} are required"
 
 
-def _list_missing(missing: Sequence[tuple[str, str]]) -> str:
+def list_missing(missing: Sequence[tuple[str, str]]) -> str:
     """Return a further sentence with the missing clusters, without its full stop; empty if there are none."""
     return f". Missing: {names_with_reasons(missing)}" if missing else ""
 
@@ -119,10 +119,9 @@ def still_asking(
 ) -> Problem:
     """Return that the app waits for more clusters than there are."""
     listed = f" ({names(connected)})" if connected else ""
-    missing_note = f", missing {names_with_reasons(missing)}" if missing else ""
     return Problem(
         f"{training}: for {measured_seconds(waited)} the app has requested clusters without sending them a "
-        f"message, so it waits for more than the {len(connected)} connected{listed}{missing_note}",
+        f"message, so it waits for more than the {len(connected)} connected{listed}{list_missing(missing)}",
         "lower what the app asks for (min_available_nodes), or add more clusters",
     )
 
@@ -139,9 +138,9 @@ def waits_for_more(round_: int, connected: Sequence[str], missing: Sequence[tupl
     listed = f" ({names(connected)})" if connected else ""
     wait = f"{_head(round_)}: the app waits for more clusters than the {number} connected{listed}"
     if missing:
-        return f"{wait}, missing {names_with_reasons(missing)}; check these clusters, or add others"
+        return f"{wait}{list_missing(missing)}. Check these clusters, or add others"
     return (
-        f"{wait}; add more, or create the training again with a lower minimum in its strategy (Flower's"
+        f"{wait}. Add more clusters, or re-create the training with a lower minimum in its strategy (Flower's"
         " min_available_nodes, min_train_nodes and min_evaluate_nodes are 2 unless set)"
     )
 
@@ -177,7 +176,7 @@ def quorum_lost(
     app = f"the ClientApp failed at {sentences.listed(failed)}; " if failed else ""
     working_note = f" ({at_work} had not replied yet)" if at_work else ""
     count = f"{reported} of {clusters(recipients)} reported{working_note}, {_but_required(needed)}"
-    return f"{app}{count}{_list_missing(other_causes)}"
+    return f"{app}{count}{list_missing(other_causes)}"
 
 
 def too_few(
@@ -191,7 +190,7 @@ def too_few(
 ) -> Problem:
     remedy = "correct the app" if is_fault_of_app else "check these clusters, or lower spec.clusters.minimum"
     count = f"{clusters(able)} can participate, {_but_required(quorum)}"
-    cause = f"{round_of(round_, training)} cannot start because {count}{_list_missing(missing)}"
+    cause = f"{round_of(round_, training)} cannot start because {count}{list_missing(missing)}"
     return Problem(cause, remedy)
 
 

@@ -102,7 +102,7 @@ def test_a_rejection_holds_against_other_rules_and_only_for_that_version() -> No
     assert reviews.build_approval_request(ASKED, "cardiology-only", policies, NOW).automatic_rule == "nightly"
     rejected = with_verdict(MANUAL, result="Rejected", reason="It sends rows.", by="grace")
     refused = combining.decide(ASKED, [rejected, make_policy({}, name="lax")], NOW)
-    assert refused.message == "the owner of budapest has rejected it: It sends rows."
+    assert refused.message == 'The owner of budapest has rejected "cardiology/hospitals": It sends rows.'
     assert outcome(rejected, run_config="{}") == "Waiting"
 
 

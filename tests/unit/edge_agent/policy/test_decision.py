@@ -50,8 +50,8 @@ def test_without_a_policy_nothing_runs() -> None:
     assert decision == policy.Refused(
         Reason.NO_POLICY,
         "",
-        "budapest has no EdgePolicy, so nothing runs there; "
-        "ask its owner to allow cardiology/hospitals in one",
+        "budapest has no EdgePolicy, so it does not run any training. "
+        'Ask the edge\'s owner to create one that allows "cardiology/hospitals"',
     )
 
 
@@ -305,8 +305,8 @@ def test_outside_its_schedule_a_training_waits() -> None:
         Reason.OUTSIDE_SCHEDULE,
         "soon",
         dt.datetime(2026, 3, 3, 19, 0, tzinfo=dt.UTC),
-        'Rule "soon" on budapest allows it only during Mon-Fri 20:00-06:00 Europe/Zurich; '
-        "it may run next at 2026-03-03 20:00 Europe/Zurich",
+        'Rule "soon" on budapest allows this training only during "Mon-Fri 20:00-06:00 Europe/Zurich". '
+        "The next window opens at 2026-03-03 20:00 Europe/Zurich",
         "owner",
     )
 
@@ -317,7 +317,7 @@ def test_manual_approval_waits_until_the_owner_gives_it() -> None:
     waiting = decide(rule)
     assert isinstance(waiting, policy.Waiting)
     assert (waiting.reason, waiting.until) == (Reason.APPROVAL_NEEDED, None)
-    assert "the owner gives it with `hanse approve cardiology/hospitals`" in waiting.message
+    assert "The owner can give it with `hanse approve cardiology/hospitals`" in waiting.message
     assert waiting.policy == "owner"
     approved = make_policy(rule, annotations={api.APPROVAL_ANNOTATION: "other/one, cardiology/hospitals"})
     assert isinstance(combining.decide(REQUEST, [approved], NOW), policy.Allowed)

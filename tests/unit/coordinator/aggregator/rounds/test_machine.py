@@ -724,7 +724,7 @@ def test_status_says_that_the_app_waits_for_more_clusters():
     reason, message = status_of(machine, events.NodesAsked(3))
     assert reason == reasons.TrainingReason.APP_WAITS_FOR_CLUSTERS
     assert message.startswith(
-        "Before the first round: the app waits for more clusters than the 1 that is connected (edge-01); "
+        "Before the first round: the app waits for more clusters than the 1 that is connected (edge-01). "
     )
     members = tuple(events.RosterEntry(node, f"edge-{node:02}") for node in (1, 2))
     arrival = (events.RosterChanged(members, 3), events.NodeConnected(2, 3), events.NodesAsked(4))
