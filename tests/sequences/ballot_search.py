@@ -107,6 +107,7 @@ def name_of(number: int) -> str:
     return f"study.{number}"
 
 
+@functools.cache
 def number_of(name: str) -> int:
     return int(name.partition(".")[2] or 0)
 
@@ -138,6 +139,9 @@ class Search:
         self.names = [f"edge-{index}" for index in range(len(bound.kinds))]
         self._fields = [field.name for field in dataclasses.fields(rule.Ballot) if field.name != "seats"]
         self._settled: dict[World, World] = {}
+        # Many states differ only in what the hub or an edge cannot see, so the rule runs once for each input.
+        self._build_ballot = functools.cache(self._build_ballot)
+        self._advance = functools.cache(self._advance)
 
     def run(self) -> int:
         """Return the number of states. Raises: ViolationError, with a shortest sequence of events."""
@@ -317,36 +321,46 @@ class Search:
     # ---- the hub
 
     def _ballot(self, world: World) -> ballots.Ballot:
-        return self.rule.Ballot(*world.fields, dict(zip(self.names, world.seats, strict=True)))
+        return self._build_ballot(world.fields, world.seats)
+
+    def _build_ballot(self, fields: tuple, seats: tuple[ballots.Seat, ...]) -> ballots.Ballot:
+        return self.rule.Ballot(*fields, dict(zip(self.names, seats, strict=True)))
 
     def _with_ballot(self, world: World, ballot: ballots.Ballot) -> World:
         fields = tuple(getattr(ballot, field) for field in self._fields)
         return world._replace(fields=fields, seats=tuple(ballot.seats[name] for name in self.names))
 
-    def _reconcile(self, world: World) -> World:
+    def _advance(self, seen: World) -> World:
+        """Return the ballot that follows, in a world that has only what the hub can see."""
         edges = {}
-        for name, edge in zip(self.names, world.edges, strict=True):
+        for name, edge in zip(self.names, seen.edges, strict=True):
             heard = edge.heard
             report = None if heard is None else self.rule.Report(*heard[:3], dict(heard.verdicts))
             offline_since = -edge.offline_seconds if edge.fault == "offline" else None
             edges[name] = self.rule.Edge(report, offline_since, edge.kind != "older")
         facts = self.rule.Facts(
             now=0,
-            rollout=str(world.is_tolerant),
-            is_pinned=bool(world.pin),
-            newest=name_of(len(world.versions)),
-            hub_serves=world.pin or world.at_hub,
+            rollout=str(seen.is_tolerant),
+            is_pinned=bool(seen.pin),
+            newest=name_of(len(seen.versions)),
+            hub_serves=seen.pin or seen.at_hub,
             edges=edges,
-            siblings=[name_of(number + 1) for number in range(len(world.versions))],
-            passes_at_hub=lambda newer, _: world.versions[number_of(newer) - 1].passes_at_hub,
+            siblings=[name_of(number + 1) for number in range(len(seen.versions))],
+            passes_at_hub=lambda newer, _: seen.versions[number_of(newer) - 1].passes_at_hub,
         )
-        before = self._ballot(world)
-        ballot = self.rule.advance(before, facts)
+        ballot = self.rule.advance(self._ballot(seen), facts)
+        return self._with_ballot(seen, ballot)._replace(at_hub=self.rule.choose_at_hub(ballot))
+
+    def _reconcile(self, world: World) -> World:
+        decided = self._advance(_show_to_hub(world))
+        before, ballot = self._ballot(world), self._ballot(decided)
         has_heard = world.has_heard_of_model or any(
             edge.heard and edge.heard.baseline for edge in world.edges
         )
-        following = self._with_ballot(world, ballot)._replace(
-            at_hub=self.rule.choose_at_hub(ballot),
+        following = world._replace(
+            fields=decided.fields,
+            seats=decided.seats,
+            at_hub=decided.at_hub,
             has_heard_of_model=has_heard,
             replaced=world.replaced if ballot.accepted == before.accepted else before.accepted,
         )
@@ -448,6 +462,25 @@ def _passes(world: World, index: int, newer: str, older: str) -> bool:
         return True
     new, old = (world.versions[number_of(name) - 1].scores[index] for name in (newer, older))
     return new + world.is_tolerant >= old
+
+
+def _show_to_hub(world: World) -> World:
+    versions = tuple(Version((), version.passes_at_hub) for version in world.versions)
+    edges = tuple(
+        Edge(
+            edge.kind,
+            "",
+            frozenset(),
+            edge.heard,
+            edge.fault * (edge.fault == "offline"),
+            "",
+            edge.offline_seconds,
+        )
+        for edge in world.edges
+    )
+    return World(
+        world.fields, world.seats, versions, edges, 0, 0, 0, world.at_hub, world.pin, "", world.is_tolerant
+    )
 
 
 def _pass_ten_minutes(world: World) -> World:

@@ -145,6 +145,14 @@ CLAUSES = {
         "if not is_asked and (", "if False and (",
         narrow(PAIR, "bad", "rollout"), "a looser rollout repeats the vote",
     ),
+    "nor does it once the candidate is accepted": (
+        " and not before.owes_answer", "",
+        narrow(PAIR, "bad", "unheard, rollout", hours=1), "a looser rollout repeats the vote",
+    ),
+    "an edge that owes an answer is not yet asked for the accepted candidate": (
+        "if ballot.is_accepted and seat.owes_answer", "if False and seat.owes_answer",
+        narrow(TRIO, SPLIT, "rollout, rollout", hours=1), "2",
+    ),
 }  # fmt: skip
 """Each clause with its text in the rule, what replaces that text, a bound, and the invariant that fails."""
 

@@ -79,12 +79,14 @@ class Seat(NamedTuple):
     """One edge in a ballot.
 
     is_ahead: an earlier release has given it a baseline that is newer than the incumbent.
+    owes_answer: its last report answers a request from before the marks were cleared. This is not recorded.
     """
 
     mark: Mark = Mark.NONE
     baseline: str = ""
     has_had_model: bool = False
     is_ahead: bool = False
+    owes_answer: bool = False
     wait: Wait = Wait()
 
 
@@ -243,6 +245,9 @@ def choose_at_hub(ballot: Ballot) -> str:
 
 def choose_request(ballot: Ballot, seat: Seat, default: str) -> Request:
     """Return what an edge is asked for, unless a version is pinned. default: from `choose_default`."""
+    if ballot.is_accepted and seat.owes_answer and seat.baseline:
+        # A verdict on the candidate would look like the cleared one, so the edge first has to drop that.
+        return Request(seat.baseline if seat.is_ahead else ballot.incumbent, needs_comparison=True)
     if default == ballot.candidate or not seat.baseline:
         return Request(default)
     fallback = seat.baseline if seat.is_ahead else default
@@ -340,13 +345,14 @@ def _note_baseline(seat: Seat, baseline: str) -> Seat:
 
 
 def _read_report(ballot: Ballot, before: Seat, report: Report) -> Seat:
-    seat = _note_baseline(before, report.baseline)
+    seat = _note_baseline(before, report.baseline)._replace(owes_answer=False)
     if before.mark in VOTES or not ballot.candidate:
         return seat
     candidate, mark = ballot.candidate, before.mark
-    is_asked = mark is not Mark.NONE or ballot.is_accepted or not ballot.incumbent
+    is_default = ballot.is_accepted and not before.owes_answer
+    is_asked = mark is not Mark.NONE or is_default or not ballot.incumbent
     if not is_asked and (candidate in report.verdicts or candidate == report.rejected):
-        return seat  # this report answers a request from before the marks were cleared
+        return seat._replace(owes_answer=True)
     if seat.baseline not in (before.baseline, candidate):
         mark = Mark.NONE  # it has lost its models, or has taken a version that it was offered earlier
     if seat.baseline and (
