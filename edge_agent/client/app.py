@@ -36,6 +36,7 @@ from edge_agent.client import (
     script_files,
     script_state,
     shutdown,
+    unseeded_draws,
     worker,
 )
 from edge_agent.client import config as client_config
@@ -161,8 +162,9 @@ class Client:
 
         Raises: StartupError.
         """
+        draws = unseeded_draws.UnseededDraws()
         try:
-            client_app, run_config, self._files = _load(config, output)
+            client_app, run_config, self._files = _load(config, output, draws)
         except (host.AppNotLoadable, app_errors.AppError) as error:
             log.error("client app not loadable", detail=str(error), exc_info=True)
             was_loaded = saved is not None and saved.exists()
@@ -178,7 +180,7 @@ class Client:
                 self._script.client,
                 loading.locate_app_code(config).has_module,
                 config.data_revision,
-                compares_large_values=config.stops_when_idle,
+                draws=draws if config.stops_when_idle else None,
             )
         try:
             if saved is not None and ranks is None:  # the generators of ranks are in the state
@@ -284,13 +286,17 @@ def _refuse(exchange: link.ExchangeLink, reason: reasons.ClusterReason, message:
 
 
 def _load(
-    config: client_config.ClientConfig, output: app_output.Lines | None
+    config: client_config.ClientConfig, output: app_output.Lines | None, draws: unseeded_draws.UnseededDraws
 ) -> tuple[ClientApp | group.RankGroup, loading.RunConfig, script_files.ScriptFiles | None]:
     """Return the app, or the ranks that have imported it, its run config, and the files of a script."""
     reference, run_config = loading.prepare_app(config)
     if config.processes == 1:
         files = _create_script_files(config, reference)
-        with contextlib.nullcontext() if files is None else files.loading():
+        with contextlib.ExitStack() as stack:
+            if files is not None:
+                stack.enter_context(files.loading())
+                if config.stops_when_idle:
+                    stack.enter_context(draws.observing())
             return loading.import_app(config, reference, run_config), run_config, files
     ranks = group.RankGroup(channel.Setup(config, reference, run_config), output)
     atexit.register(ranks.finish)

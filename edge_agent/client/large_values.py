@@ -25,6 +25,7 @@ class Digests(NamedTuple):
 
     arrays: bytes
     rest: bytes
+    has_tensors: bool
 
 
 class _Digest:
@@ -47,6 +48,7 @@ class _Pickler(pickle.Pickler):
     def __init__(self, file: _Digest, is_saved: Callable[[object], bool]) -> None:
         super().__init__(file, protocol=5)
         self.array_hasher, self._is_saved = digests.start(), is_saved
+        self.has_tensors = False
 
     def persistent_id(self, obj: Any) -> object:
         if self._is_saved(obj) or (
@@ -54,6 +56,7 @@ class _Pickler(pickle.Pickler):
         ):
             return id(obj)
         if library_state.is_instance(obj, "torch", "Tensor"):
+            self.has_tensors = True
             return obj.detach().cpu().numpy(), obj.grad if obj.is_leaf else None
         if type(obj) not in (np.ndarray, np.memmap) or obj.dtype.hasobject:
             return None
@@ -74,5 +77,7 @@ def compute_digests(value: object, is_saved: Callable[[object], bool]) -> Digest
     except Exception:  # an object's own pickling may raise anything
         return None
     return Digests(
-        pickler.array_hasher.digest(digests.DIGEST_BYTES), file.hasher.digest(digests.DIGEST_BYTES)
+        pickler.array_hasher.digest(digests.DIGEST_BYTES),
+        file.hasher.digest(digests.DIGEST_BYTES),
+        pickler.has_tensors,
     )

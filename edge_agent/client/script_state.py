@@ -24,7 +24,7 @@ from typing import Any, Final
 
 from flwr.app import Array, ConfigRecord, Context, Message
 
-from edge_agent.client import large_values, library_state, module_variables, shutdown
+from edge_agent.client import large_values, library_state, module_variables, shutdown, unseeded_draws
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
@@ -43,7 +43,8 @@ class ScriptState:
 
     is_of_app: whether the module with this name is the app's own.
     data_revision: of the data that the script has read at its start.
-    compares_large_values: otherwise a variable that is too large to save counts as lost; see `large_values`.
+    draws: of the script's start. Without them, a variable that is too large to save counts as lost; see
+        `large_values`.
     """
 
     def __init__(
@@ -52,7 +53,7 @@ class ScriptState:
         is_of_app: Callable[[str], bool],
         data_revision: int = 0,
         *,
-        compares_large_values: bool = False,
+        draws: unseeded_draws.UnseededDraws | None = None,
     ) -> None:
         self._is_of_app = is_of_app
         self._data_revision = data_revision
@@ -79,9 +80,8 @@ class ScriptState:
         self._lost = self._at_start.keys() - comparable.keys()
         self._large: dict[str, large_values.Digests] = {}
         """The digests of the variables that cannot be saved and have not changed."""
-        for name in self._lost if compares_large_values else ():
-            if (digest := large_values.compute_digests(variables[name], self._is_holder)) is not None:
-                self._large[name] = digest
+        if draws is not None:
+            self._large = self._digest_repeatable({name: variables[name] for name in self._lost}, draws)
         self._lost -= self._large.keys()
         self._reordered: set[str] = set()
         self._record: object = None
@@ -126,6 +126,24 @@ class ScriptState:
                     report_unsaved(self.lost())
 
         return call
+
+    def _digest_repeatable(
+        self, variables: dict[str, Any], draws: unseeded_draws.UnseededDraws
+    ) -> dict[str, large_values.Digests]:
+        """Return the digests of the variables that the next start should create again."""
+        repeatable = {}
+        for name, value in sorted(variables.items()):
+            if (digest := large_values.compute_digests(value, self._is_holder)) is None:
+                continue
+            if draws.affects_tensors if digest.has_tensors else draws.affects_arrays:
+                log.warning(
+                    "large variable may depend on unseeded random numbers",
+                    name=name.removeprefix("__main__."),
+                    detail="To allow idle stops, seed what the script draws before start_client.",
+                )
+            else:
+                repeatable[name] = digest
+        return repeatable
 
     def _compare_with_earlier_start(self, context: Context) -> None:
         """Report a large variable that this start has created differently, such as an unseeded sample."""

@@ -171,3 +171,37 @@ def test_a_crash_reports_the_overwritten_file_and_an_illegal_instruction_points_
     assert "north: a restart of the ClientApp has reset the file velocity.npy" in run.stderr
     assert "south: a restart" not in run.stderr
     assert "check the node's CPU type" in (tmp_path / "run/logs/north.log").read_text()
+
+
+DRAWS_ITS_FEATURES = """
+import sys
+import numpy as np
+from numpy.random import default_rng, seed
+from flwr.client import NumPyClient, start_client
+
+features = default_rng(int(sys.argv[1]) or None).random((9_000, 1_000))
+
+class Client(NumPyClient):
+    def get_parameters(self, config):
+        return [np.zeros(1)]
+
+    def fit(self, parameters, config):
+        return [parameters[0] + features[0, 0]], 10, {}
+
+    def evaluate(self, parameters, config):
+        return 0.0, 10, {}
+
+start_client(server_address="127.0.0.1:1", client=Client().to_client())
+"""
+
+
+@pytest.mark.full
+def test_a_script_with_a_large_random_array_can_stop_only_if_it_is_seeded(tmp_path) -> None:
+    files = {"server.py": test_scripts.SERVER.replace("EDGES", "2"), "client.py": DRAWS_ITS_FEATURES}
+    options = "--set", "spec.client.stopAfterIdleSeconds=600", "--keep", "run"
+    run = running.simulate(tmp_path, test_scripts.create(tmp_path, files), *options)
+    assert run.report["state"] == "Completed", run.diagnostics()
+    unseeded, seeded = ((tmp_path / f"run/logs/{edge}.client.log").read_text() for edge in ("north", "south"))
+    assert "cannot stop when idle" in unseeded
+    assert "seed what the script draws" in unseeded
+    assert "cannot stop when idle" not in seeded

@@ -9,8 +9,10 @@ import numpy as np
 import pytest
 from flwr.app import RecordDict
 
-from edge_agent.client import script_state
+from edge_agent.client import script_state, unseeded_draws
 from federation.flower import host, outside_state
+
+NO_DRAWS = unseeded_draws.UnseededDraws()
 
 
 class Trainer:
@@ -123,7 +125,7 @@ def test_a_torch_model_with_its_optimizer_and_scheduler_continues_exactly() -> N
     assert all(torch.equal(tensor, expected[name]) for name, tensor in restarted.model.state_dict().items())
 
 
-def list_lost(client: object, step: Callable[[Any], None], **options: bool) -> list[str]:
+def list_lost(client: object, step: Callable[[Any], None], **options: object) -> list[str]:
     variables = script_state.ScriptState(client, lambda name: name == __name__, **options)
     context = host.make_context(1, 2, {}, {}, RecordDict())
     variables.around(lambda *_: step(client), print)(None, context)  # type: ignore[arg-type]
@@ -151,9 +153,9 @@ def test_a_large_array_is_compared_only_for_a_client_that_stops_when_idle(monkey
     client: Any = Client()
     client.rows = select(rows := np.zeros((100_000, 4)))
     assert list_lost(client, train) == ["self.rows"]
-    assert list_lost(client, train, compares_large_values=True) == []
-    assert list_lost(client, change_last_value, compares_large_values=True) == ["self.rows"]
-    assert list_lost(client, lambda _: delattr(client, "rows"), compares_large_values=True) == ["self.rows"]
+    assert list_lost(client, train, draws=NO_DRAWS) == []
+    assert list_lost(client, change_last_value, draws=NO_DRAWS) == ["self.rows"]
+    assert list_lost(client, lambda _: delattr(client, "rows"), draws=NO_DRAWS) == ["self.rows"]
 
 
 @pytest.mark.parametrize(("seed", "data_revision", "is_lost"), [(1, 0, False), (2, 0, True), (2, 1, False)])
@@ -165,7 +167,7 @@ def test_a_large_array_that_the_next_start_creates_differently_is_reported(
     for start_seed, revision in ((1, 0), (seed, data_revision)):
         client: Any = Client()
         client.sample = np.random.default_rng(start_seed).random(400_000)
-        variables = script_state.ScriptState(client, lambda _: False, revision, compares_large_values=True)
+        variables = script_state.ScriptState(client, lambda _: False, revision, draws=NO_DRAWS)
         variables.around(lambda *_: None, lambda: losses.append(True))(None, context)  # type: ignore[arg-type]
     assert (bool(losses), "self.sample" in variables.lost()) == (is_lost, is_lost)
 
@@ -174,4 +176,4 @@ def test_a_variable_that_is_large_without_arrays_still_prevents_a_stop(monkeypat
     monkeypatch.setattr(outside_state, "MAXIMUM_BYTES", 2_000_000)
     client: Any = Client()
     client.text = "x" * 3_000_000
-    assert list_lost(client, train, compares_large_values=True) == ["self.text"]
+    assert list_lost(client, train, draws=NO_DRAWS) == ["self.text"]

@@ -1,0 +1,78 @@
+"""A script with a large variable may stop only if a second start gives that variable the same value."""
+
+import random
+import types
+
+import numpy as np
+import pytest
+
+from edge_agent.client import script_state, unseeded_draws
+from federation.flower import outside_state, script_seeds
+
+STARTS = [
+    "pass",
+    "np.random.shuffle(order)",
+    "np.random.seed(1); np.random.shuffle(order)",
+    "np.random.seed(seed=0); np.random.shuffle(order)",
+    "np.random.seed(None); np.random.shuffle(order)",
+    "np.random.seed(1); np.random.seed(); np.random.shuffle(order)",
+    "np.random.shuffle(order); np.random.seed(1)",
+    "np.random.seed()",
+    "random.shuffle(order)",
+    "random.seed(0); random.shuffle(order)",
+    "np.random.seed(0); random.shuffle(order)",
+    "np.random.default_rng().shuffle(order)",
+    "np.random.default_rng(0).shuffle(order)",
+    "np.random.RandomState(0).shuffle(order)",
+    "for_batches = np.random.default_rng()",
+    "from numpy.random import default_rng; default_rng(None).shuffle(order)",
+    "with share_seed(7): np.random.shuffle(order); random.shuffle(order)",
+]
+TORCH_STARTS = [
+    "import torch; torch.nn.Linear(2, 2)",
+    "import torch; order = torch.tensor(order)",
+    "import torch; order = torch.randperm(100)",
+    "import torch; torch.manual_seed(0); order = torch.randperm(100)",
+]
+
+
+@pytest.fixture(autouse=True)
+def keep_generators():
+    states = random.getstate(), np.random.get_state()
+    yield
+    random.setstate(states[0])
+    np.random.set_state(states[1])
+
+
+def start(code: str) -> tuple[list[int], list[str]]:
+    """Return the order of the rows, and the variables that prevent a stop."""
+    random.seed()
+    np.random.seed()
+    if "torch" in code:
+        __import__("torch").seed()
+    draws = unseeded_draws.UnseededDraws()
+    names = {"np": np, "random": random, "share_seed": script_seeds.share_seed, "order": np.arange(100)}
+    with draws.observing():
+        exec(code, names)
+    client = types.SimpleNamespace(rows=[names["order"], np.zeros(400_000)])
+    return names["order"].tolist(), script_state.ScriptState(client, lambda _: False, draws=draws).lost()
+
+
+@pytest.mark.parametrize(
+    "code", [*STARTS, *(pytest.param(code, marks=pytest.mark.torch) for code in TORCH_STARTS)]
+)
+def test_a_large_variable_prevents_a_stop_if_the_next_start_changes_it(monkeypatch, code: str) -> None:
+    monkeypatch.setattr(outside_state, "MAXIMUM_BYTES", 2_000_000)
+    (first_order, lost), (second_order, _) = start(code), start(code)
+    assert lost == ([] if first_order == second_order else ["self.rows"])
+
+
+def test_the_observation_ends_with_the_load() -> None:
+    draws, originals = unseeded_draws.UnseededDraws(), (random.seed, np.random.seed, np.random.default_rng)
+    with draws.observing():
+        imported_by_name = np.random.seed
+    np.random.random()
+    imported_by_name(1)
+    assert np.random.random() == np.random.RandomState(1).random()
+    assert not draws.affects_arrays
+    assert (random.seed, np.random.seed, np.random.default_rng) == originals
