@@ -23,8 +23,9 @@ from federation.telemetry import log_reasons
 from federation.telemetry.log_reasons import LogReason
 from federation.trust import directory as trust
 from federation.wire import proxies
+from federation.wire.bandwidth import rates
 from hanse.edge import machine_access, machines
-from hanse.edge.membership import edge_manifests, installed, joining
+from hanse.edge.membership import bandwidth_limits, edge_manifests, installed, joining
 from hanse.machine import apparmor, command_link, service
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -71,6 +72,8 @@ class MachineJoinPlan:
                 yield f"  {command_link.LINK}: a link to {command}, so that `sudo hanse` works"
         yield f"  {at.owner}: settings, approvals, and your datasets and policies in {at.resources.name}/"
         yield f"  {at.state}: keys, audit log, budgets and the clients' state"
+        if summary := bandwidth_limits.describe(self.invitation.bandwidth):
+            yield f"  {at.owner / rates.DIRECTORY}: {summary}"
         for path in self.replaced_environments:
             yield f"Once the agent is connected, this deletes the earlier copy {path}."
 
@@ -107,7 +110,9 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
         )
     earlier_settings = {} if earlier is None else earlier.config.model_dump(mode="json", exclude_unset=True)
     installation = installed.Installed(
-        earlier_settings, has_joined=earlier is not None and earlier.has_joined
+        earlier_settings,
+        has_joined=earlier is not None and earlier.has_joined,
+        bandwidth=_read_bandwidth(directory / rates.DIRECTORY),
     )
     state = directory / "state" if in_foreground else service.STATE
     installation = _add_certificate(
@@ -144,6 +149,11 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
     return MachineJoinPlan(
         machine, invitation, None if in_foreground else service.environment(), previous_version, installation
     )
+
+
+def _read_bandwidth(directory: Path) -> dict[str, str]:
+    files = (directory / direction for direction in (rates.UPLOAD, rates.DOWNLOAD))
+    return {file.name: file.read_text(errors="replace") for file in files if strict_paths.exists(file)}
 
 
 def _add_certificate(installation: installed.Installed, state: Path) -> installed.Installed:
@@ -203,7 +213,10 @@ def _write_settings(planned: MachineJoinPlan, group: int) -> None:
     config, at, invitation = planned.machine.config, planned.machine.at, planned.invitation
     earlier = machines.in_directory(at.owner)
     at.owner.parent.mkdir(parents=True, exist_ok=True)
-    for directory in (at.owner, at.resources, config.proxy_login_directory):
+    directories = [at.owner, at.resources, config.proxy_login_directory]
+    if invitation.bandwidth:
+        directories.append(at.owner / rates.DIRECTORY)
+    for directory in directories:
         directory.mkdir(mode=0o700, exist_ok=True)
         os.chown(directory, -1, group)
         directory.chmod(0o700 if group < 0 else 0o2750)  # the owner's own files then get the agent's group
@@ -212,6 +225,9 @@ def _write_settings(planned: MachineJoinPlan, group: int) -> None:
             (config.proxy_login_directory / name).unlink(missing_ok=True)
     for name, text in invitation.proxy_login.items():
         machine_access.write_for_agent(config.proxy_login_directory / name, text)
+    for direction, rate in invitation.bandwidth.items():
+        if rate != planned.installation.bandwidth.get(direction):
+            machine_access.write_for_agent(at.owner / rates.DIRECTORY / direction, rate)
     if invitation.token:
         machine_access.write_for_agent(config.token_file, invitation.token)
     if earlier is None or earlier.config != config:  # an agent must start on a full disk too

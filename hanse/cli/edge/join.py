@@ -13,7 +13,7 @@ import typer
 from federation.wire import proxies
 from hanse.cli.common import options, output, times
 from hanse.edge import machines
-from hanse.edge.membership import edge_manifests, joining
+from hanse.edge.membership import bandwidth_limits, edge_manifests, joining
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -94,6 +94,22 @@ def join(
             help="The HTTP proxy to the hub: http://HOST:PORT, or http://USER:PASSWORD@HOST:PORT.",
         ),
     ] = "",
+    upload_limit: Annotated[
+        str,
+        typer.Option(
+            metavar="RATE",
+            help="The bandwidth that all trainings together may use to send to the hub, such as 2Mbit. "
+            "Pass none to remove the limit.",
+        ),
+    ] = "",
+    download_limit: Annotated[
+        str,
+        typer.Option(
+            metavar="RATE",
+            help="The bandwidth that all trainings together may use to receive from the hub, such as 2Mbit. "
+            "Pass none to remove the limit.",
+        ),
+    ] = "",
     pull_secret: Annotated[
         str,
         typer.Option(
@@ -151,6 +167,7 @@ def join(
     `hanse join --machine hanse_…`
     """
     session = options.session()
+    limits = bandwidth_limits.check(upload_limit, download_limit)
     on_machine = machines.find(session) if apply and not machine else None
     if machine or foreground or on_machine:
         for_clusters = {
@@ -171,7 +188,9 @@ def join(
             raise Refused("--machine joins this machine; leave out --kubeconfig and --context")
         labelled = None if labels is None else parsed_labels(labels)
         in_foreground = foreground or (on_machine is not None and not on_machine.is_service)
-        request = joining.Request(hub, token, ca_hash, name, labelled, proxy=proxy, replaces_hub=replace_hub)
+        request = joining.Request(
+            hub, token, ca_hash, name, labelled, proxy=proxy, replaces_hub=replace_hub, bandwidth=limits
+        )
         _join_machine(session, request, in_foreground, timeout, form)
         return
     if only_setup:
@@ -194,6 +213,7 @@ def join(
         pull_secret=pull_secret,
         only_invitation=only_invitation,
         replaces_hub=replace_hub,
+        bandwidth=limits,
     )
     if not apply:
         plan = joining.plan_for_printing(session, request)

@@ -46,6 +46,8 @@ OBSOLETE: Final = (("NetworkPolicy", "hanse-agent-relay"), ("Service", AGENT))
 INVITATION_SECRET: Final = "hanse-join"  # noqa: S105  # a name
 """The Secret with the join token, which is valid for one join."""
 CONFIGURATION: Final = "hanse-agent"
+BANDWIDTH: Final = "hanse-bandwidth"
+"""The ConfigMap with the bandwidth limit, and the NetworkPolicy that lets package pods share that limit."""
 IDENTITY_SECRET: Final = "hanse-agent-identity"  # noqa: S105  # a name
 """The Secret with the agent's key and certificate. The agent creates it when it has joined."""
 INVITATION: Final = f"{meta.GROUP}/invitation"
@@ -86,6 +88,7 @@ class Invitation:
     settings: the config.json of an installed agent. Settings that are not given here are kept.
     is_member: whether that agent has joined, so that the token may be empty.
     mounts_proxy_login: false if an older agent stays, which reads the login only from its settings.
+    bandwidth: the rates to store, by direction; see `bandwidth_limits`.
     salt: see `mark`.
 
     Raises: InvalidInvitation.
@@ -103,6 +106,7 @@ class Invitation:
     settings: Mapping[str, Any] = dataclasses.field(default_factory=dict, repr=False)
     is_member: bool = False
     mounts_proxy_login: bool = True
+    bandwidth: Mapping[str, str] = dataclasses.field(default_factory=dict)
     salt: str = dataclasses.field(default_factory=secrets.token_hex, repr=False, compare=False)
 
     @property
@@ -243,6 +247,15 @@ def invitation_manifests(invitation: Invitation, *, namespace: str = NAMESPACE) 
             "data": {"config.json": _configuration(invitation)},
         },
     ]
+    if invitation.bandwidth:
+        manifests.append(
+            {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": BANDWIDTH, "namespace": namespace, "labels": dict(_LABELS)},
+                "data": dict(invitation.bandwidth),
+            }
+        )
     if invitation.token:
         manifests.append(_secret(INVITATION_SECRET, namespace, {"token": invitation.token}, _LABELS))
     if login := invitation.proxy_login:
@@ -277,7 +290,10 @@ def mark(invitation: Invitation, image: str) -> str:
     confidential = invitation.token
     if invitation.proxy_login:
         confidential = f"{invitation.token or invitation.salt}{json.dumps(invitation.proxy_login)}"
-    return hashlib.sha256(f"{image}{_configuration(invitation)}{confidential}".encode()).hexdigest()
+    settings = _configuration(invitation)
+    if invitation.bandwidth:
+        settings += json.dumps(invitation.bandwidth, sort_keys=True)
+    return hashlib.sha256(f"{image}{settings}{confidential}".encode()).hexdigest()
 
 
 def _configuration(invitation: Invitation) -> str:

@@ -36,6 +36,8 @@ class Installed:
         and it outlasts `kubectl delete -f` of the agent's manifests.
     certified_pins: those of the CAs that are stored with the certificate; empty if they are unknown.
     lacks_proxy_mount: its Deployment is older than the proxy's Secret.
+    bandwidth: its stored rates, by direction. is_bandwidth_from_helm: Helm manages them.
+    ignores_bandwidth: its Deployment is older than bandwidth limits.
     """
 
     settings: Mapping[str, Any] = dataclasses.field(default_factory=dict)
@@ -45,6 +47,9 @@ class Installed:
     version: str = ""
     certified_name: str = ""
     certified_pins: tuple[str, ...] = ()
+    bandwidth: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    is_bandwidth_from_helm: bool = False
+    ignores_bandwidth: bool = False
 
     @property
     def hub(self) -> str:
@@ -98,7 +103,7 @@ async def find(api: client.Client, namespace: str) -> Installed:
     config_map = await kube_api.absent_is_none(api.get("ConfigMap", name, namespace))
     if config_map is None:
         with contextlib.suppress(errors.Forbidden):  # the checks before a join list the missing permissions
-            return await _read_certificate(api, namespace)
+            return await _add_bandwidth(api, namespace, await _read_certificate(api, namespace))
         return Installed()
     try:
         settings = json.loads((config_map.get("data") or {}).get("config.json") or "{}")
@@ -108,13 +113,14 @@ async def find(api: client.Client, namespace: str) -> Installed:
             "ConfigMap to start with the defaults"
         ) from error
     agent = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))
-    certified = await _read_certificate(api, namespace)
+    certified = await _add_bandwidth(api, namespace, await _read_certificate(api, namespace))
     return dataclasses.replace(
         certified,
         settings=settings,
         registry=_registry(agent),
         has_joined=bool(certified.certified_name),
         lacks_proxy_mount=_lacks_proxy_mount(agent),
+        ignores_bandwidth=_ignores_bandwidth(agent),
         version=_version(agent),
     )
 
@@ -153,6 +159,23 @@ def _lacks_proxy_mount(agent: client.Object | None) -> bool:
         return False
     volumes = agent["spec"]["template"]["spec"].get("volumes") or ()
     return all(volume.get("secret", {}).get("secretName") != proxies.LOGIN_SECRET for volume in volumes)
+
+
+def _ignores_bandwidth(agent: client.Object | None) -> bool:
+    if agent is None:
+        return False
+    volumes = agent["spec"]["template"]["spec"].get("volumes") or ()
+    return all(volume.get("configMap", {}).get("name") != edge_manifests.BANDWIDTH for volume in volumes)
+
+
+async def _add_bandwidth(api: client.Client, namespace: str, installation: Installed) -> Installed:
+    config_map = await kube_api.absent_is_none(api.get("ConfigMap", edge_manifests.BANDWIDTH, namespace))
+    if config_map is None:
+        return installation
+    manager = (config_map["metadata"].get("labels") or {}).get("app.kubernetes.io/managed-by")
+    return dataclasses.replace(
+        installation, bandwidth=config_map.get("data") or {}, is_bandwidth_from_helm=manager == "Helm"
+    )
 
 
 async def _read_certificate(api: client.Client, namespace: str) -> Installed:

@@ -19,6 +19,7 @@ from hanse.distribution import image_tags
 from hanse.edge.membership import (
     api_server_ports,
     applying,
+    bandwidth_limits,
     checks,
     edge_manifests,
     gate_mounts,
@@ -51,6 +52,7 @@ class Request:
     replaces_hub: bool = False
     image_tag: str = ""
     may_rename: bool = False
+    bandwidth: Mapping[str, str] = dataclasses.field(default_factory=dict)
 
 
 class OtherFederation(Refused):
@@ -159,6 +161,7 @@ def invitation(request: Request, installation: installed.Installed) -> edge_mani
         settings=installation.settings,
         is_member=is_member,
         mounts_proxy_login=not (request.only_invitation and installation.lacks_proxy_mount),
+        bandwidth=bandwidth_limits.merge(request.bandwidth, installation),
     )
 
 
@@ -210,6 +213,7 @@ def plan(request: Request, installation: installed.Installed) -> JoinPlan:
     invited = invitation(request, installation)
     check_rename(request, invited, installation)
     if request.only_invitation:
+        bandwidth_limits.check_agent(request.bandwidth, installation)
         manifests = edge_manifests.invitation_manifests(invited, namespace=request.namespace)
     else:
         registry = installation.registry if request.registry is None else request.registry
@@ -279,6 +283,13 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     marked = edge_manifests.read_mark(planned.manifests)
     await join_progress.restart_denied_agents(api, namespace, marked)
     report(f"{len(planned.all_manifests)} objects applied; the agent starts in namespace {namespace}")
+    if summary := bandwidth_limits.describe(invitation.bandwidth):
+        report(summary)
+    if request.only_invitation and bandwidth_limits.changes(request.bandwidth, planned.installation):
+        session.note(
+            "a running agent uses the new bandwidth limit only after `kubectl -n "
+            f"{namespace} rollout restart deployment/{edge_manifests.AGENT}`"
+        )
     where = "" if namespace == edge_manifests.NAMESPACE else f" -n {namespace}"
     undo = (
         "" if planned.installation.has_joined else f". To remove what was installed, run `hanse leave{where}`"

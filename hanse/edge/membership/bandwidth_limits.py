@@ -1,0 +1,66 @@
+"""Combines the bandwidth options of `hanse join` with the limit that an edge already has.
+
+The rates are stored apart from the agent's config.json, because an older agent refuses a file with unknown
+settings, and an older `hanse join` would keep them in it. So an edge still starts after a rollback, and has
+its limit again after the next upgrade.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from federation.wire.bandwidth import rates
+from hanse.edge.membership import installed
+from hanse.session.errors import Refused
+
+
+def check(upload: str, download: str) -> dict[str, str]:
+    """Return the rates that the owner has given, by direction. Raises: Refused."""
+    options = {rates.UPLOAD: upload, rates.DOWNLOAD: download}
+    for direction, rate in options.items():
+        try:
+            rates.parse(rate or rates.NONE)
+        except rates.InvalidRate as error:
+            raise Refused(f"--{direction}-limit: {error}") from error
+    return {direction: rate for direction, rate in options.items() if rate}
+
+
+def merge(requested: Mapping[str, str], installation: installed.Installed) -> dict[str, str]:
+    """Return the rates that a join stores; empty if it leaves them alone. Raises: Refused."""
+    if installation.is_bandwidth_from_helm:
+        if changes(requested, installation):
+            raise Refused(
+                "nothing was changed, because Helm manages this edge's bandwidth limit; set the chart's "
+                "values bandwidth.upload and bandwidth.download instead"
+            )
+        return {}
+    merged = {**installation.bandwidth, **requested}
+    _parse(merged)
+    return merged
+
+
+def changes(requested: Mapping[str, str], installation: installed.Installed) -> bool:
+    return any(rate != installation.bandwidth.get(key, rates.NONE) for key, rate in requested.items())
+
+
+def check_agent(requested: Mapping[str, str], installation: installed.Installed) -> None:
+    """Refuse a limit for an installed agent that stays as it is and would ignore it."""
+    if installation.ignores_bandwidth and _parse(requested):
+        raise Refused("nothing was changed, because this agent is too old for a bandwidth limit; upgrade it")
+
+
+def describe(stored: Mapping[str, str]) -> str:
+    """Return a line about the rates that a join stores; empty if there are none."""
+    return f"bandwidth limit: {_parse(stored)}" if stored else ""
+
+
+def _parse(stored: Mapping[str, str]) -> rates.Limit:
+    def parse_rate(direction: str) -> int:
+        try:
+            return rates.parse(stored.get(direction, "").strip() or rates.NONE)
+        except rates.InvalidRate as error:
+            raise Refused(
+                f"the stored {direction} limit {error}, and pass it as --{direction}-limit"
+            ) from error
+
+    return rates.Limit(parse_rate(rates.UPLOAD), parse_rate(rates.DOWNLOAD))
