@@ -6,11 +6,11 @@ from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import release_words, sentences
 
-_MODEL = "Even an honest model can reveal something about a person. Only a private dataset limits that."
+_MODEL = "Even an honest model can reveal something about an individual. Only a private dataset limits that."
 _CODE = "the app's code and its packages"
 _NEIGHBOURS = (
-    "An app that is written to leak can also signal rows to another training on the same node, by load or, "
-    "on a cluster, by file locks. The rule of that training then decides what leaves."
+    "A malicious app can also signal records to another training on the same node, through load or, on a "
+    "cluster, file locks. That training's rule then decides what leaves."
 )
 
 
@@ -21,50 +21,51 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     release, masks = allowed.owners_release, allowed.masks
     if release is None and masks is None:
         return [
-            "Rows of persons can leave: your rule does not filter what this app sends.",
-            "Only the app's own code decides what leaves. For a model of a fixed size, an egress policy "
-            "(`release`) in the rule would limit it.",
+            "Raw records can leave this edge, because your rule does not filter what this app sends.",
+            "Only the app's own code decides what leaves. If the model has a fixed size, you can limit that "
+            "by adding an egress policy (`release`) to the rule.",
             f"You have to trust {_CODE}.",
         ]
-    answer = ["Rows of persons can leave if the app hides them in the numbers that it may send."]
+    answer = ["Raw records can leave this edge if the app hides them in the numbers that it may send."]
     if release is not None:
         most_bytes = release_words.bytes_per_training(release, allowed.approved_replies)
         answer.append(
-            "Your gate lets out only the model's numbers and the metrics that your rule names: at most "
+            "Your gate releases only the model's weights and the metrics that your rule lists: at most "
             f"{sentences.size(most_bytes)} in this "
             f"training{_compare_with_data(most_bytes, dataset_bytes, examples)}."
         )
     if masks is not None and not masks.is_demanded:
         answer.append(
-            "Secure aggregation hides your numbers in a sum, but the hub could invent the other edges in it."
+            "Secure aggregation hides your updates in a sum, but the hub could invent the other edges in "
+            "that sum."
         )
     elif masks is not None:
         answer.append(
-            "Secure aggregation lets the hub read your model's numbers only in a sum with those of "
-            f"{masks.known_members - 1} or more edges that you know. It reads your metrics as they are."
+            f"Secure aggregation allows the hub to read your model updates only in a sum with those of {masks.known_members - 1} or more edges that you know. Your metrics are not masked."
         )
-    partners = "" if masks is None else ", and that the other edges do not all help the hub"
-    return [*answer, f"You have to trust that {_CODE} hide no rows{partners}.", _NEIGHBOURS, _MODEL]
+    partners = "" if masks is None else ", and that the other edges do not all collude with the hub"
+    return [*answer, f"You have to trust that {_CODE} do not hide records{partners}.", _NEIGHBOURS, _MODEL]
 
 
 def _with_noise(allowed: decision.Allowed, terms: budget.PrivateTraining) -> list[str]:
     unit = terms.privacy.unit_name
     effect = (
-        f"Your gate adds noise to all that leaves. Whoever tries to tell two versions of one {unit} apart is "
-        f"right at most {accountant.compute_best_guess(terms.allowance):.0%} of the time; a coin is right "
-        "50%."
+        "Your gate adds noise to everything that leaves. An attacker who tries to tell two versions of one "
+        f"{unit} apart is right at most {accountant.compute_best_guess(terms.allowance):.0%} of the time, "
+        "compared with 50% for a coin toss."
     )
     if terms.has_trainer:
         answer = [
-            f"No row of a person can leave, as long as the app limits each {unit}'s influence.",
+            f"No raw records can leave, as long as the app limits each {unit}'s influence.",
             effect,
-            f"You have to trust that {_CODE} apply this limit. The gate cannot check it.",
+            f"You have to trust that {_CODE} apply this limit, because the gate cannot check it.",
         ]
     else:
         answer = [
-            "No row of a person can leave in the replies, whatever the app computes.",
+            "No raw records can leave in the replies, whatever the app computes.",
             effect,
-            "You have to trust that the app does not signal in other ways, such as by the machine's load.",
+            "You have to trust that the app does not signal in other ways, such as through the machine's "
+            "load.",
         ]
     if not terms.privacy.has_persons:
         answer.append("The unit of privacy is the row, so a person with several rows is protected less.")
@@ -78,7 +79,7 @@ def _with_noise(allowed: decision.Allowed, terms: budget.PrivateTraining) -> lis
     else:
         epsilon = accountant.compute_epsilon(terms.allowance, terms.delta)
         price = private_data.describe_shared_noise(epsilon, terms.privacy, allowed.masks.known_members)
-        answer.append("The edges that you know may add a part of the noise, so you have to trust them too.")
+        answer.append("The edges that you know may add part of the noise, so you have to trust them too.")
         answer.append(f"If they do, and {price}.")
     return [*answer, _NEIGHBOURS]
 
@@ -87,7 +88,7 @@ def _compare_with_data(most_bytes: int, dataset_bytes: int | None, examples: int
     if dataset_bytes:
         dataset_size = f"the whole dataset ({sentences.size(dataset_bytes)})"
         if most_bytes >= dataset_bytes:
-            return f". That is room for {dataset_size}"
+            return f". That is enough to hold {dataset_size}"
         return f". That is {max(most_bytes / dataset_bytes, 0.001):.1%} of {dataset_size}, or less"
     if examples:
         return (

@@ -48,7 +48,7 @@ PARTS = (
     Part(
         "privacy",
         "Privacy",
-        "it asks for no secure aggregation or noise; your rules hold anyway",
+        "no secure aggregation or noise requested; your rules still apply",
         is_verbatim=True,
     ),
 )

@@ -56,8 +56,8 @@ def restrict(
         return decision.Refused(_Reason.PRIVACY_INSUFFICIENT, allowed.rule, f"{title} is private, {cause}")
     if allowed.trusts_trainer and rule.filters:
         message = (
-            f"{name_rule(allowed.rule, request.cluster)} trusts a trainer, but release.filters would act on "
-            "all persons before the noise. Ask the edge's owner to remove them for this app"
+            f"{name_rule(allowed.rule, request.cluster)} trusts a trainer, but release.filters would see "
+            "everyone's records before the noise. Ask the edge's owner to remove them for this app"
         )
         return decision.Refused(_Reason.POLICY_DENIED, allowed.rule, message)
     allowance = accountant.compute_cost(epsilon, protection.delta)
@@ -86,10 +86,12 @@ def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
     """Return what leaves, as sentences for the owner."""
     privacy, epsilon = terms.privacy, accountant.format_spent(terms.allowance, terms.delta)
     source = (
-        f"Only the noisy average of {privacy.parts} copies of the app, each beside its own part of the data."
+        f"Only the noisy average of {privacy.parts} copies of the app, each of which sees its own part of "
+        "the data."
     )
     caution = (
-        "An app that is written to leak can also signal to the hub through load, so name the apps you allow."
+        "A malicious app can also signal to the hub through load, so list the apps that you allow in your "
+        "rule."
     )
     if terms.has_trainer:
         source = (
@@ -97,8 +99,8 @@ def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
             "that the dataset declares."
         )
         caution = (
-            "You trust this app to run DP-SGD: it sees all persons, and the gate cannot check that it clips "
-            "each one's change. If it does not, this epsilon does not hold."
+            "You trust this app to run DP-SGD: it sees everyone's records, and the gate cannot check that it "
+            "clips each one's change. If it does not, this epsilon does not hold."
         )
     return [
         source,
@@ -131,7 +133,7 @@ def warn_of_row_unit(spec: dataset.EdgeDatasetSpec) -> str:
     if spec.privacy is None or spec.privacy.has_persons or person is None:
         return ""
     return (
-        f"spec.columns.person names {person}, but epsilon {spec.privacy.epsilon} holds per row, so a person "
+        f"spec.columns.person is {person}, but epsilon {spec.privacy.epsilon} holds per row, so a person "
         "with several rows is protected less; set spec.privacy.unit: Person when no training runs"
     )
 

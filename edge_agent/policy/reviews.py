@@ -23,7 +23,7 @@ def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[
     if allowed.privacy is not None and release is not None:
         leaves = private_data.describe(allowed.privacy, release)
     if release is None:
-        leaves.append("The bytes per round have no limit.")
+        leaves.append("There is no limit on the bytes per round.")
     if allowed.sends_output:
         leaves.append(release_words.OUTPUT_LEAVES)
     if allowed.masks is not None:
@@ -31,7 +31,10 @@ def describe_replies(allowed: decision.Allowed, *, states_rounds: bool) -> list[
     if allowed.attestation is not None:
         leaves += allowed.attestation.description
     if allowed.egress_bytes_per_day is not None:
-        leaves.append(f"All trainings of the rule send up to {allowed.egress_bytes_per_day:,} bytes a day.")
+        leaves.append(
+            f"Together, the trainings under this rule can send up to {allowed.egress_bytes_per_day:,} bytes "
+            "a day."
+        )
     return leaves
 
 

@@ -11,7 +11,7 @@ from federation.api import sentences
 _METRIC_BYTES = 8
 
 NOTICES: Mapping[str, str] = {
-    api.Notice.ARRAYS_WITHHELD: "release.arrays leaves out arrays of the model, which come back unchanged",
+    api.Notice.ARRAYS_WITHHELD: "release.arrays omits arrays of the model, which come back unchanged",
     api.Notice.CLIPPED: "updates reach release.clipNorm, which scales larger ones down",
     api.Notice.INTEGERS_CLIPPED: "release.integerClipNorm may hold back integer arrays, such as counters",
     api.Notice.NOISE_ADDED: (
@@ -97,7 +97,7 @@ def describe(
 ) -> list[str]:
     """Return sentences about what leaves the edge. None is a rule without `release`."""
     if release is None:
-        return ["Everything that the app sends leaves: arrays, metrics and error texts."]
+        return ["Everything that the app sends can leave: arrays, metrics and error messages."]
     lines = [*_arrays(release), _metrics(release, states_rounds)]
     lines.append("The example count is the one that the dataset declares.")
     if release.minimum_examples:
@@ -106,7 +106,7 @@ def describe(
         lines.append(f"Replies must pass the filters {', '.join(custom.name for custom in release.filters)}.")
     return [
         *lines,
-        "Other values, names, error texts and log lines stay at the edge.",
+        "Other values, names, error messages and log lines stay at the edge.",
         f"Up to {bytes_per_round(release):,} bytes per round can carry data, and "
         f"{bytes_per_training(release, replies):,} bytes in the {replies or release.maximum_replies:,} "
         "replies of a training.",
@@ -147,8 +147,8 @@ def _metrics(release: api.Release, states_rounds: bool) -> str:
 def _timing(release: api.Release) -> str:
     bits = signal_bits(release)
     if bits is None:
-        return "Replies leave at once, so their timing can carry more."
+        return "Replies leave immediately, so their timing can carry more data."
     return (
-        f"Replies leave on a grid of {release.reply_interval_seconds} s; the moment and the failure of one "
-        f"can carry {bits} more {'bit' if bits == 1 else 'bits'}."
+        f"Replies leave on a grid of {release.reply_interval_seconds} s, so the timing and success of each "
+        f"reply can carry {bits} more {'bit' if bits == 1 else 'bits'}."
     )

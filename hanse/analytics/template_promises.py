@@ -32,13 +32,13 @@ from hanse.display.escapes import visible
 _LISTED_COLUMNS: Final = 30
 _COLUMNS_FILE: Final = "columns.json"
 _GUARD: Final = (
-    "It sends no name or other text that fewer than {n} persons have, and guards against small groups that "
+    "It sends no name or other string that fewer than {n} people share, and guards against small groups that "
     "arise by accident{caveat}."
 )
 _TRUST: Final = (
     "It sends exact {results}.",
-    "Whoever chooses the settings or runs the hub can compute single persons' values from them, up to "
-    "whole {records}.",
+    "Whoever chooses the settings or runs the hub can compute individuals' values from them, up to whole "
+    "{records}.",
     "So approve it only for partners whom you would trust with {data}.",
 )
 _PROTECTION: Final = (
@@ -59,13 +59,15 @@ _NAMES: Final = {
     "torch": _TABLE_SUMMARY,
     "images": "the names of classes",
     "study": "the names of levels, and each column's mean and variance",
-    "comparison": "the names of columns and files, and histograms with {n} or more persons in each bin",
+    "comparison": "the names of columns and files, and histograms with {n} or more people in each bin",
 }
 """What a template sends as text. A gate with a `release` or with masks drops all of it."""
 _NUMBERS: Final = {
     "sklearn": "The hub gets the model, or sums over the training rows, and metrics.",
-    "xgboost": "The hub gets metrics and trees. Their thresholds are values of single persons, and their "
-    "leaves together can show each person's label.",
+    "xgboost": (
+        "The hub gets metrics and trees. Their thresholds are the values of individuals, and their leaves "
+        "together can show each person's label."
+    ),
     "torch": "The hub gets metrics and a trained network, which can memorize rows.",
     "images": "The hub gets metrics, the mean and spread of features, and the trained layers of a network, "
     "which can memorize images. A count of predictions or of unused files can be small. No DICOM tag leaves.",
@@ -87,7 +89,7 @@ _FAILS_IF_FILTERED: Final = {
     ),
 }
 _UNDER_MASKS: Final = (
-    "Your rule demands secure aggregation, so this edge adds even its smallest counts and groups to the sum "
+    "Your rule requires secure aggregation, so this edge adds even its smallest counts and groups to the sum "
     "over all edges. The hub can read a small count in that sum."
 )
 _TRAINER: Final = (
@@ -95,17 +97,22 @@ _TRAINER: Final = (
     "model's changes, and of its metrics. Only the noise of a private dataset makes these sums safe."
 )
 _EARLIER_LEAKS: Final = {
-    "tabular": "Its sums for the model can show the whole row of a person who has a rare class, category, "
-    "missing value or number. The hub's settings can choose these persons.",
+    "tabular": (
+        "Its sums for the model can show the whole row of a person who has a rare class, category, missing "
+        "value or number. The hub's settings can select these people."
+    ),
     "images": "It sends the name of each folder, which may be a person's, and can send the names of files.",
-    "study": "It counts persons only by the column that the hub names. Its names of levels, its sums and its "
-    "curves can then show single persons, and the hub's settings can choose them.",
+    "study": (
+        "It counts people only by the column that the hub specifies. Its level names, sums and curves can "
+        "then reveal individuals, and the hub's settings can choose them."
+    ),
 }
 
 
 _ON_TABLES = ("sklearn", "xgboost", "torch")
 _PERSONAL_STAY_OUT = (
-    "Columns that seem to have names, addresses or numbers of persons, such as first_name, stay out."
+    "Columns that appear to contain personal names, addresses or ID numbers, such as first_name, are "
+    "excluded."
 )
 
 
@@ -177,7 +184,7 @@ def describe_unbound(request: approvals.ApprovalRequest) -> list[str]:
     columns = request.check.columns if request.check else None
     if columns is None or (columns.allow is None and not columns.deny):
         return []
-    return ["spec.columns of your dataset does not bind this app. It can read every column."]
+    return ["spec.columns of your dataset does not bind this app, which can read every column."]
 
 
 def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
@@ -233,8 +240,8 @@ def _mark_personal(columns: set[str]) -> list[str]:
     if not (personal := personal_columns.select(columns)):
         return []
     return [
-        f"Warning: it may use {_list(personal)}, where Hanse suspects names, addresses or numbers of "
-        "persons. spec.columns.deny of your dataset prevents that."
+        f"Warning: it may use {_list(personal)}, which may contain personal names, addresses or ID numbers. "
+        "To prevent that, set spec.columns.deny in your dataset."
     ]
 
 
@@ -261,7 +268,7 @@ def _describe_denied(needed: list[str], limits: Limits) -> list[str]:
 def _describe_private_data(template: str) -> str:
     if template in _NOT_PRIVATE:
         return f"Your dataset is private. {_NOT_PRIVATE[template]} The training will have no result."
-    return "The gate's noise protects the persons, so the check applies no limit."
+    return "The gate's noise protects individuals, so the check applies no limit."
 
 
 def _find_minimum(template: str, limits: Limits) -> int:
@@ -273,9 +280,9 @@ def _find_minimum(template: str, limits: Limits) -> int:
 def _describe_guard(template: str, limits: Limits) -> str:
     minimum = _find_minimum(template, limits)
     if minimum == 1:
-        return "Your dataset lowers its limit to 1 person, so names and values of single persons can leave."
+        return "Your dataset lowers its limit to 1 person, so the names and values of individuals can leave."
     if template == "text":  # its model can repeat a name that one person has
-        return f"It trains only on the texts of {minimum} or more persons. It does not anonymise the texts."
+        return f"It trains only on the texts of {minimum} or more people. It does not anonymise the texts."
     caveat = "" if limits.person else "; without spec.columns.person, it guesses who a person is"
     return _GUARD.format(n=minimum, caveat=caveat)
 
@@ -301,7 +308,7 @@ def _describe_task(template: str, settings: table_settings.Settings, plan: plans
     if template in ("images", "text", "comparison", "study"):
         return []
     if not settings.label:
-        return ["It predicts the last column, or one that the hub names."]
+        return ["It predicts the last column, or one that the hub specifies."]
     return [f"It predicts the column {settings.label}.", *_describe_denied([settings.label], settings.limits)]
 
 
@@ -323,7 +330,7 @@ def _describe_rewriting(run_config: Mapping[str, Any]) -> list[str]:
     if keys := [key for key in ("values", "gaps") if run_config.get(key)]:
         lines.append(f"The hub rewrites cells with {' and '.join(keys)}, before the check.")
     if left_out := run_config.get("leave-out"):
-        lines.append(f"The study leaves out {left_out}, so a masked sum has fewer sites than it seems.")
+        lines.append(f"The study excludes {left_out}, so a masked sum has fewer sites than it seems.")
     return lines
 
 
@@ -359,7 +366,7 @@ def _describe_persons(
     if template == "images" and settings.limits.person:
         return "Each folder below that of a class counts as a person."
     if settings.limits.person:
-        return f"Persons are counted by your column {settings.limits.person}, which must exist."
+        return f"People are counted by your column {settings.limits.person}, which must exist."
     if template == "images":
         return (
             "Your dataset has no spec.columns.person. DICOM files count by their patient's id, and each "
@@ -371,8 +378,8 @@ def _describe_persons(
     )
     return (
         "Set spec.columns.person if a person has several rows. Without it, a repeating column such as "
-        f"patient_id says who a person is; otherwise {otherwise}. A person with {minimum} rows can then "
-        f"count as {minimum}" + (", and their name can leave." if sends_names else ".")
+        f"patient_id identifies a person; otherwise {otherwise}. A person with {minimum} rows can then count "
+        f"as {minimum}" + (", and their name can leave." if sends_names else ".")
     )
 
 

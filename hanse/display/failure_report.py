@@ -124,7 +124,7 @@ def next_step(phase: str, all_causes: Sequence[failures.Cause], *, is_simulation
     if phase == reasons.TrainingPhase.FAILED or not any(cause.location for cause in all_causes):
         return ""
     again = "run the simulation again" if is_simulation else "create another training"
-    return f"The failed replies do not count. Correct the app or the data, then {again}."
+    return f"The failed replies do not count. Fix the app or the data, then {again}."
 
 
 def app_directory(training: Mapping[str, Any]) -> str:

@@ -1,15 +1,15 @@
 """Shows the progress of a simulation.
 
-In a terminal, one table is redrawn in place. Elsewhere, each change is one line. The view uses only the
+In a terminal, one table is redrawn in place. Elsewhere, each step is one line. The view uses only the
 training's status, as `kubectl get -o yaml` shows it.
 """
 
 from __future__ import annotations
 
-import collections
 import contextlib
+import functools
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from rich.console import Console, RenderableType
@@ -17,11 +17,11 @@ from rich.live import Live
 from rich.text import Text
 
 from federation.api import reasons
-from federation.api.reasons import ClusterState, TrainingPhase
+from federation.api.reasons import TrainingPhase
 from federation.api.training import ClusterStatus
 from federation.models import app_metrics, training_status
 from federation.models.training_status import Status
-from hanse.display import failure_report, table
+from hanse.display import edge_lines, failure_report, table
 
 FIRST_REPORT_SECONDS = 30.0
 """How long a round takes before plain lines mention it."""
@@ -32,12 +32,7 @@ PROGRESS_SECONDS = 5.0
 OUTPUT_LOST = (OSError, SystemExit)
 """What rich raises if the terminal is closed, or if Ctrl-C has also ended the reader of a pipe."""
 
-_MOST_NAMED, _EXAMPLES = 16, 3
-"""With more edges, plain lines count them, and name only the first that have a reason."""
-
-_JOINED_PER_LINE = 250
-
-_WITHOUT_A_METRIC = ("Training", reasons.ClusterReason.METRIC_MISSING)
+_MOST_FETCHING = 3
 
 _BEFORE_ROUNDS = frozenset({"Pending", "Waiting", "Preparing"})
 
@@ -63,6 +58,13 @@ class View:
 
     def status(self, status: Status) -> None:
         """Show the training's status. Called after every change."""
+
+    def resume(self) -> None:
+        """Show that an unfinished run continues. Only its later statuses know the round."""
+        self.start("resuming")
+
+    def show_slow_edges(self) -> None:
+        """Show the edges that are still not training."""
 
     def note(self, text: str) -> None:
         """Show an external event, such as a drill."""
@@ -117,6 +119,9 @@ class Pausable(View):
         else:
             self._display.status(status)
 
+    def resume(self) -> None:
+        self._display.resume()
+
     def note(self, text: str) -> None:
         self._notes.append(text)
         if not self._is_paused:
@@ -135,14 +140,15 @@ class Silent(View):
 
 
 class Lines(View):
-    """Prints one line for each change, for pipes, files and CI logs."""
+    """Prints one line for each step, for pipes, files and CI logs. is_verbose: and for each edge."""
 
-    def __init__(self, console: Console, *, starts_edges: bool = True) -> None:
+    def __init__(self, console: Console, *, starts_edges: bool = True, is_verbose: bool = False) -> None:
         self._console = console
         self._arrivals = _Arrivals(starts_edges)
-        self._clusters: dict[str, tuple[str, str]] = {}
-        self._entries = collections.Counter[tuple[str, str]]()
-        self._rough_counts: dict[tuple[str, str], int] = {}
+        self._edges = edge_lines.EdgeLines(is_verbose=is_verbose)
+        self._clusters: list[ClusterStatus] = []
+        self._is_resuming = self._replay_is_announced = False
+        self._obstacle = ""
         self._errors: set[str] = set()
         self._round: tuple[int, str] = (0, "")
         self._diverged = ""
@@ -157,39 +163,48 @@ class Lines(View):
 
     def status(self, status: Status) -> None:
         """Print what has changed since the last status: clusters, finished rounds, and why it waits."""
-        clusters = table.list_shown_clusters(self._arrivals.with_starting(status))
-        for cluster in clusters:
-            if cluster.state == _STARTING:
-                continue  # every simulation begins like this
-            # Training and Reported alternate many times a second. Only lasting states get a line.
-            state = (
-                "Training" if cluster.state in (ClusterState.REPORTED, ClusterState.READY) else cluster.state
-            )
-            now = (state, cluster.reason or "")
-            name = cluster.name
-            # A metric that only evaluations lack would come and go in each round.
-            is_same = now == ("Training", "") and self._clusters.get(name) == _WITHOUT_A_METRIC
-            if self._clusters.get(name) != now and not is_same:
-                self._clusters[name] = now
-                self._entries[now] += 1
-                if len(clusters) <= _MOST_NAMED or (now[1] and self._entries[now] <= _EXAMPLES):
-                    parts = (name, " ".join(now).rstrip(), self._new_message(cluster, status))
-                    self.start(": ".join(part for part in parts if part))
-        if len(clusters) > _MOST_NAMED:
-            self._print_counts([self._clusters.get(cluster.name, (_STARTING, "")) for cluster in clusters])
+        self._clusters = table.list_shown_clusters(self._arrivals.with_starting(status))
+        is_over = status.phase in training_status.FINAL_PHASES
+        if self._is_resuming and status.current_round:
+            self._is_resuming = False
+            self.start(f"resuming in round {status.current_round}")
+            self._round = (status.current_round, "")  # the run has printed the earlier rounds before
+            self._replay_is_announced = True
+        if is_over:
+            self._print_rounds(status)
+        is_idle = is_over or status.phase == TrainingPhase.SUSPENDED
+        message_of = functools.partial(self._new_message, status=status)
+        for line in self._edges.describe_changes(self._clusters, message_of, is_idle=is_idle):
+            self.start(line)
         if (steps := _package_steps(status)) and steps != _package_steps(self._status):
             self._show_packages(" ".join(steps))
-        self._print_rounds(status)
+        if not is_over:
+            self._print_rounds(status)
         self._print_warnings(status)
         if (divergence := training_status.diverged(status)) != self._diverged:
             self.start(divergence.removeprefix(self._diverged).strip())
             self._diverged = divergence
-        before, obstacle = training_status.obstacle(self._status), training_status.obstacle(status)
-        if obstacle and obstacle != before:
-            self.start(f"{obstacle}: {training_status.message(status)}")
-        elif before and not obstacle and status.phase == TrainingPhase.RUNNING:
-            self.start("the training continues")
+        self._print_obstacle(status)
         self._status = status
+
+    def resume(self) -> None:
+        self._is_resuming = True
+
+    def show_slow_edges(self) -> None:
+        for line in self._edges.describe_slow_edges(self._clusters):
+            self.start(line)
+
+    def _print_obstacle(self, status: Status) -> None:
+        obstacle = training_status.obstacle(status)
+        if self._replay_is_announced and _is_replaying(status):
+            obstacle = ""
+        elif status.current_round > self._status.current_round > 0:
+            self._replay_is_announced = False
+        if obstacle and obstacle != self._obstacle:
+            self.start(f"{obstacle}: {training_status.message(status)}")
+        elif self._obstacle and not obstacle and status.phase == TrainingPhase.RUNNING:
+            self.start("the training continues")
+        self._obstacle = obstacle
 
     def _print_warnings(self, status: Status) -> None:
         """Print new warnings. Their figures may change in each round, so changes get ever fewer lines."""
@@ -208,24 +223,17 @@ class Lines(View):
         for entry in evaluations:
             if (key := (entry.round, entry.phase)) > self._round:
                 self._round, values = key, training_status.numbers(entry)["values"]
-                self.start(f"round {entry.round}{of_total}: {app_metrics.line(values, deciding)}")
+                self._print_round(
+                    status, f"round {entry.round}{of_total}: {app_metrics.line(values, deciding)}"
+                )
         finished = status.current_round - 1
         if not evaluations and 0 < self._status.current_round <= finished:
-            self.start(f"round {finished}{of_total} is done")
+            self._print_round(status, f"round {finished}{of_total} is done")
 
-    def _print_counts(self, states: Sequence[tuple[str, str]]) -> None:
-        """Print the states if another quarter of the edges trains, or twice as many have a reason."""
-        counts = collections.Counter(states)
-        rough_counts = {
-            (state, reason): count.bit_length() if reason else 4 * count // len(states)
-            for (state, reason), count in counts.items()
-            if reason or state in (ClusterState.TRAINING, ClusterState.COMPLETED)
-        }
-        rough_counts[_STARTING, ""] = (len(states) - counts[_STARTING, ""]) // _JOINED_PER_LINE
-        if rough_counts != self._rough_counts:
-            self._rough_counts = rough_counts
-            parts = (f"{count:,} {' '.join(state).rstrip()}" for state, count in counts.most_common())
-            self.start(f"edges: {', '.join(parts)}")
+    def _print_round(self, status: Status, line: str) -> None:
+        if status.phase == TrainingPhase.RUNNING and not _is_replaying(status):
+            self.show_slow_edges()  # they have missed this round
+        self.start(line)
 
     def _new_message(self, cluster: ClusterStatus, status: Status) -> str:
         """Return a cluster's sentence. An error is printed once, and not directly before the summary."""
@@ -247,6 +255,7 @@ class Lines(View):
             self._reported_seconds = 0.0
         if seconds >= max(FIRST_REPORT_SECONDS, 2 * self._reported_seconds):
             self._reported_seconds = seconds
+            self.show_slow_edges()
             cause = training_status.message(self._status).rstrip(".")
             self.start(_long_wait(self._status, seconds, cause, line))
 
@@ -306,14 +315,20 @@ class LiveTable(View):
             self._live.stop()
 
 
-def for_console(console: Console, *, starts_edges: bool = True) -> View:
+def for_console(console: Console, *, starts_edges: bool = True, is_verbose: bool = False) -> View:
     """Return a live table for a terminal, otherwise plain lines.
 
     starts_edges: the same command starts the edges, so an edge that has never connected is still starting.
         Otherwise its administrator must act, and the reason is shown.
+    is_verbose: plain lines show each step of each edge.
     """
-    kind = LiveTable if console.is_terminal else Lines
-    return kind(console, starts_edges=starts_edges)
+    if console.is_terminal:
+        return LiveTable(console, starts_edges=starts_edges)
+    return Lines(console, starts_edges=starts_edges, is_verbose=is_verbose)
+
+
+def _is_replaying(status: Status) -> bool:
+    return training_status.obstacle(status) == reasons.TrainingReason.RESUMING
 
 
 def _package_steps(status: Status) -> list[str]:
@@ -321,7 +336,7 @@ def _package_steps(status: Status) -> list[str]:
     is_unpacking = training_status.explanation(status).reason == reasons.TrainingReason.UNPACKING_PACKAGES
     of_hub = [training_status.message(status)] if is_unpacking else []
     fetching = [entry for entry in status.clusters if entry.reason == "FetchingPackages"]
-    return [*of_hub, *(f"{entry.name}: {entry.message or ''}" for entry in fetching[:_EXAMPLES])]
+    return [*of_hub, *(f"{entry.name}: {entry.message or ''}" for entry in fetching[:_MOST_FETCHING])]
 
 
 def _long_wait(status: Status, seconds: float, *details: str) -> str:
@@ -329,9 +344,6 @@ def _long_wait(status: Status, seconds: float, *details: str) -> str:
     duration = f"{minutes} min {remainder} s" if minutes else f"{remainder} s"
     subject = "the start" if status.phase in _BEFORE_ROUNDS else "this round"
     return "; ".join([f"{subject} has taken {duration}", *filter(None, details)])
-
-
-_STARTING = "Starting"
 
 
 class _Arrivals:
@@ -350,7 +362,7 @@ class _Arrivals:
         self._connected |= {cluster.name for cluster in status.clusters if cluster.reason != "NotConnected"}
         if not self._starts_edges or training_status.phase(status) not in _BEFORE_ROUNDS:
             return status
-        starting = {"state": _STARTING, "message": "not joined yet"}
+        starting = {"state": edge_lines.STARTING, "message": "not joined yet"}
         clusters = tuple(
             cluster
             if cluster.name in self._connected

@@ -94,9 +94,7 @@ def write(
     template = _recognise_template(packed.data, packed.digest)
     masks = masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
-        raise Refused(
-            "secure aggregation cannot add up trees; leave it out, or use the template sklearn or torch"
-        )
+        raise Refused("secure aggregation cannot add up trees; omit it, or use the sklearn or torch template")
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
     training = _derive_training(plan, len(clusters), masks=masks, purpose=purpose)
@@ -199,8 +197,8 @@ def _list_differences(run: Path, template: str, target: Path, *, masks: bool) ->
     simulated_protection = outcomes.card(run).get("protection") or {}
     if simulated_protection.get("masks") and not masks:
         notes.append(
-            "the simulation had secure aggregation, and these files do not demand it, so an edge with few "
-            f"persons may refuse; to demand it, remove {target} and add --masks"
+            "the simulation had secure aggregation, and these files do not require it, so an edge with few "
+            f"people may refuse; to require it, remove {target} and add --masks"
         )
     if masks and template == "study":
         notes.append(_MASKED_STUDY)
@@ -218,9 +216,9 @@ def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
         if is_same and earlier_runs.read_json(run / outcomes.REPORT_FILE).get("state") == "Completed":
             return run
     raise Refused(
-        "the bounds come from a completed simulation with this app and these settings; run "
-        f"`hanse simulate {plan.directory}` first, or name its results with --run. An app that stores no "
-        "model gets no handout, so its owners write their own policy"
+        "the bounds come from a completed simulation with this app and these settings; run `hanse simulate "
+        f"{plan.directory}` first, or pass its results with --run. An app that stores no model gets no "
+        "handout, so its owners write their own policy"
     )
 
 

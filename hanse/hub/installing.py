@@ -98,7 +98,7 @@ async def _check_architecture(session: Session, tag: str, registry: str) -> None
     built = image_tags.read_architectures(tag)
     if not built:
         session.reporter.progress(
-            "the images' architecture is not checked, because their tag does not name it"
+            "the images' architecture is not checked, because their tag does not include it"
         )
         return
     try:
@@ -179,7 +179,7 @@ async def _wait(session: Session, timeout_seconds: float) -> None:
     except TimeoutError as error:
         pods = session.kubectl("-n", NAMESPACE, "describe", "pods")
         raise Failed(
-            f"the hub is applied, but does not run after {timeout_seconds:g} s "
+            f"the hub is applied, but is not running after {timeout_seconds:g} s "
             f"({last_obstacle or 'no answer yet'}); see `{pods}`, and run this command again"
         ) from error
 

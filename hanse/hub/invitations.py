@@ -28,8 +28,8 @@ CA_SECRET = kube_api.CA_SECRET
 
 DOOR = kube_api.DOOR
 STEPS_TO_AN_ADDRESS = (
-    "wait for its load balancer, or run `hanse install --node-port 30443`, or name the address with "
-    "--hub HOST:PORT"
+    "wait for its load balancer, or run `hanse install --node-port 30443`, or pass the address with --hub "
+    "HOST:PORT"
 )
 
 LOOKUP_SECONDS = 5.0
@@ -44,7 +44,7 @@ class UntrustedAddress(Refused):
     """A node that may not choose the hub's address has the annotation for it."""
 
     CAUSE = f"a node has the annotation {addresses.EXTERNAL_ANNOTATION}, which it can set itself"
-    NEXT_STEP = f"put the annotation on Service {DOOR}, or name the address with --hub HOST:PORT"
+    NEXT_STEP = f"put the annotation on Service {DOOR}, or pass the address with --hub HOST:PORT"
 
     def __init__(self) -> None:
         super().__init__(f"{self.CAUSE}; {self.NEXT_STEP}")
@@ -131,7 +131,7 @@ async def find_doubt(address: str) -> str:
     if not all(any(addresses.ip(ip) in network for network in _PRIVATE_NETWORKS) for ip in ips):
         return ""
     subject = f"{host} is" if host in ips else f"{host} leads to {', '.join(ips)}, which is"
-    step = "name a public address with --hub HOST:PORT"
+    step = "pass a public address with --hub HOST:PORT"
     if ".elb." in host:
         step = (
             f"give Service {DOOR} the annotation service.beta.kubernetes.io/aws-load-balancer-scheme="
@@ -261,7 +261,7 @@ async def listed(session: Session, namespace: str) -> list[tokens.TokenRecord]:
         try:
             records.append(token_secrets.record_of(secret))
         except token_secrets.InvalidTokenSecret as error:
-            session.note(f"{error}; it is left out")
+            session.note(f"{error}; it is skipped")
     return records
 
 

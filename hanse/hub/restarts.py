@@ -161,7 +161,7 @@ async def _about_others(session: Session, earlier: Training) -> list[str]:
     """Return who else relies on this training."""
     concerns, name = [], earlier.full_name
     if (creator := applying.creator_of(earlier.resource)) and creator != await users.own_name(session.api):
-        concerns.append(f"{creator} has created {name}.")
+        concerns.append(f"{creator} created {name}.")
     followers = [
         f"training {training.name}"
         for training in await trainings.listed(session, earlier.namespace)
@@ -174,7 +174,9 @@ async def _about_others(session: Session, earlier: Training) -> list[str]:
             if service["spec"].get("model", {}).get("training") == earlier.name
         ]
     if followers:
-        concerns.append(f"{name} is named by {sentences.listed(followers)}, which may get the new model.")
+        concerns.append(
+            f"{name} is referenced by {sentences.listed(followers)}, which may get the new model."
+        )
     return concerns
 
 
@@ -204,7 +206,7 @@ async def end(session: Session, restart: Restart) -> str:
     if log:
         remains.append(f"`{session.command('logs', earlier.full_name, '--previous')}` shows its log")
     session.note(
-        "; ".join([f"{earlier.full_name} starts again. The try before is {earlier.phase}", *remains])
+        "; ".join([f"{earlier.full_name} starts over. The previous attempt is {earlier.phase}", *remains])
     )
     return log
 
@@ -220,7 +222,7 @@ async def _stop(session: Session, running: Training) -> Training:
     if not _loses_rounds(running) and not is_completed and last_copy.lacks_stored_model(spec, stopped.status):
         raise Failed(
             f"{name} has ended without a stored model of its last rounds, so it is not replaced: "
-            f"{stopped.message} To start again without its rounds, repeat the command"
+            f"{stopped.message} To start over without its rounds, repeat the command"
         )
     return stopped
 

@@ -81,10 +81,16 @@ async def follow(
                 asyncio.timeout(timeout),
                 contextlib.aclosing(changes(session, training)) as stream,
             ):
-                async for last in stream:
-                    display.status(last.status)
-                    if last.has_ended:
-                        return last
+                reminder = asyncio.get_running_loop().call_later(
+                    view.FIRST_REPORT_SECONDS, display.show_slow_edges
+                )
+                try:
+                    async for last in stream:
+                        display.status(last.status)
+                        if last.has_ended:
+                            return last
+                finally:
+                    reminder.cancel()
     except TimeoutError as error:
         why = f": {last.message}" if last.message else ""
         raise Failed(f"{training} is still {last.phase} after {timeout:g} s{why}") from error
@@ -154,8 +160,9 @@ async def set_suspended(session: Session, training: str, *, suspended: bool) -> 
         )
     if suspended and current.current_round and current.is_confidential:
         raise Refused(
-            f"{training} is confidential, so it would lose its rounds; with `kubectl edit`, set spec.stop to "
-            "end it with its model, or spec.suspend to discard them"
+            f"{training} is confidential, so it would lose its rounds; to end it and keep its model, run "
+            f"`{session.command('trainings', 'stop', training)}`, or to discard them, set spec.suspend with "
+            "`kubectl edit`"
         )
     await session.api.patch(KIND, current.name, current.namespace, {"spec": {"suspend": suspended}})
 
@@ -202,11 +209,11 @@ class Deletion:
     def lines(self) -> Iterator[str]:
         yield "this deletes:"
         for training, packed_app in self.trainings:
-            ends = "" if training.has_ended else "; its pods end, and it cannot be resumed"
+            ends = "" if training.has_ended else "; its pods stop, and it cannot be resumed"
             yield f"  training {training.full_name} ({training.phase}{ends})"
             if packed_app:
                 yield f"  configmap {training.namespace}/{packed_app}, its packed app"
-        yield "stored models stay"
+        yield "stored models are kept"
 
 
 async def deletion(session: Session, names: Sequence[str]) -> Deletion:

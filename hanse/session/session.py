@@ -132,7 +132,7 @@ class Session:
         if not slash:
             typed = f"{namespace or self.own_namespace()}/{typed}"
         elif namespace and kind != namespace:
-            raise Refused(f"{typed}: -n {namespace} names another namespace; leave one of the two out")
+            raise Refused(f"{typed}: -n {namespace} is a different namespace; omit one of the two")
         kube_api.namespaced(typed)
         return typed
 
@@ -149,7 +149,7 @@ class Session:
         if "KUBERNETES_SERVICE_HOST" in os.environ and not named:
             return None
         raise NoKubeconfig(
-            f"there is no kubeconfig at {', '.join(map(str, candidates))}; name one with --kubeconfig FILE"
+            f"there is no kubeconfig at {', '.join(map(str, candidates))}; pass one with --kubeconfig FILE"
         )
 
     # ---- commands that a message suggests ----

@@ -16,6 +16,15 @@ def command(*words: str) -> str:
     return " ".join([_program(), *words])
 
 
+def shorten(path: Path | str) -> Path:
+    """Return a path relative to the working directory if it is inside it, and otherwise unchanged."""
+    whole, here = Path(path), Path.cwd()
+    if not whole.is_relative_to(here):
+        return whole
+    relative = whole.relative_to(here)
+    return whole if str(relative).startswith("-") else relative  # a command would take it for an option
+
+
 def sentence(message: str) -> str:
     """Return an error's text as users read it: one line, with commands that can be pasted."""
     return tables.plain(pasteable(message))

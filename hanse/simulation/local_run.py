@@ -211,7 +211,7 @@ def planned(
     elif not on_clusters:
         plan = first_models.with_first_model(plan)
     elif (first := plan.training.spec.model.first) is not None and first.training is not None:
-        raise Refused("spec.model.from.training is for --on process; on clusters name a url")
+        raise Refused("spec.model.from.training is for --on process; on clusters, set a url")
     if request.track:
         from hanse.simulation import tracking
 
@@ -238,7 +238,7 @@ def run(
 
 
 def interruption(next_step: str = "") -> Interrupted:
-    return Interrupted(f"interrupted; every process was ended{next_step}")
+    return Interrupted(f"interrupted; every process was stopped{next_step}")
 
 
 def environment_of(request: checkpoints.Request) -> contextlib.AbstractContextManager[None]:

@@ -22,6 +22,7 @@ from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import curve, failure_report, noise_intervals
 from hanse.results import live_status, outcomes
+from hanse.session import suggestions
 from hanse.simulation import learning_rates, resuming
 from hanse.simulation.local import checkpoints, dataset_writes, gate_findings, scenario
 
@@ -78,6 +79,7 @@ def show(
     drilled: the run had a drill.
     continuation: the command that continues an unfinished run.
     """
+    request = request.model_copy(update={"directory": str(suggestions.shorten(request.directory))})
     console.print()
     has_diverged = outcome.succeeded and divergence.find(outcome.metrics) is not None
     style = "bold yellow" if has_diverged else "bold green" if outcome.succeeded else "bold red"
@@ -130,9 +132,7 @@ def problems(outcome: outcomes.Outcome) -> Iterator[str]:
         with history_file.open(encoding="utf-8", errors="replace") as history:
             yield from failure_report.earlier_errors(history, causes)
     if causes:
-        app = Path(failure_report.app_directory(_training(outcome)))
-        if app.is_relative_to(Path.cwd()):
-            app = app.relative_to(Path.cwd())
+        app = suggestions.shorten(failure_report.app_directory(_training(outcome)))
         yield from failure_report.lines(causes, str(app))
         if outcome.advice:
             yield f"{outcome.advice}."
@@ -192,12 +192,12 @@ def _lines(
         yield "time", f"{seconds['total']:.1f} s, without a round"
     yield from (("gate", finding) for finding in gate_findings.of_run(Path(outcome.results)))
     if outcome.model:
-        yield "model", outcome.model["path"]
+        yield "model", str(suggestions.shorten(outcome.model["path"]))
         if outcome.is_unfinished:
             yield "of round", str(outcome.model["round"])
         yield "sha256", outcome.model["sha256"]
         if pretrained_files.are_in(Path(outcome.results)):
-            yield "loads with", f"from_pretrained or pipeline of transformers, from {outcome.results}"
+            yield "loads with", f"from_pretrained or pipeline of transformers, from {_shown_results(outcome)}"
     if outcome.state == TrainingPhase.COMPLETED and not (outcome.model or {}).get("round"):
         printed = outcomes.printed_by_server(Path(outcome.results), _MOST_PRINTED_LINES + 1)
         if len(printed) > _MOST_PRINTED_LINES:
@@ -213,7 +213,11 @@ def _lines(
         files.append(f"{outcomes.FILES}/, which the ServerApp wrote")
     if (Path(outcome.results) / outcomes.EDGE_FILES).exists():
         files.append(f"{outcomes.EDGE_FILES}/, which the ClientApps wrote")
-    yield "results", f"{outcome.results} ({', '.join(files)})"
+    yield "results", f"{_shown_results(outcome)} ({', '.join(files)})"
+
+
+def _shown_results(outcome: outcomes.Outcome) -> str:
+    return str(suggestions.shorten(outcome.results))
 
 
 def _describe_noise(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
@@ -232,7 +236,7 @@ def _describe_noise(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
             "members",
             "A member can subtract its own share of the noise, so the epsilon below holds only against the "
             "hub and other outsiders. For the larger epsilon against members, run "
-            f"`hanse audit report {shlex.quote(outcome.results)}`.",
+            f"`hanse audit report {shlex.quote(_shown_results(outcome))}`.",
         )
 
 
@@ -273,7 +277,7 @@ def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:
 def _next(
     outcome: outcomes.Outcome, request: checkpoints.Request, drilled: bool
 ) -> Iterator[tuple[str, str]]:
-    run, directory = shlex.quote(outcome.results), Path(request.directory)
+    run, directory = shlex.quote(_shown_results(outcome)), Path(request.directory)
     if not outcome.is_unfinished and learning_rates.has_diverged(Path(outcome.results)):
         yield from _next_after_divergence(outcome, request)
         return
@@ -286,11 +290,11 @@ def _next(
     commands = [f"{_tool('hanse')} ui {run}    # see each round in a browser"]
     if (directory / "report.py").exists():
         report = shlex.quote(str(directory / "report.py"))
-        commands.append(f"{_tool('python')} {report}    # what each edge gains by taking part")
+        commands.append(f"{_tool('python')} {report}    # what each edge gains by participating")
     elif outcome.model:
-        commands.append(f"{_tool('hanse')} report {run}    # one file to hand on")
+        commands.append(f"{_tool('hanse')} report {run}    # write a report to share")
     if _can_be_served(Path(outcome.results)):
-        commands.append(f"{_tool('hanse')} serve {run}    # ask the model")
+        commands.append(f"{_tool('hanse')} serve {run}    # query the model")
     if outcome.clusters and not drilled:
         target, effect = outcome.clusters[-1]["name"], "kill an edge"
         if _needs_every_edge(outcome):
@@ -306,7 +310,7 @@ def _next(
 def _next_after_divergence(
     outcome: outcomes.Outcome, request: checkpoints.Request
 ) -> Iterator[tuple[str, str]]:
-    run, hanse = shlex.quote(outcome.results), _tool("hanse")
+    run, hanse = shlex.quote(_shown_results(outcome)), _tool("hanse")
     commands = [f"{hanse} ui {run}    # see each round in a browser", f"{hanse} logs {run} --tail 20"]
     ending = training_status.read_ending(Training(_training(outcome)).status)
     lowered = learning_rates.lower(request, outcome.configuration.get("runConfig") or {})

@@ -68,9 +68,9 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         await waits_with_code(cluster, agent.hub.app.digest)
         (first,) = await asyncio.to_thread(edge.review, NAME, save=tmp_path / "saved")
         shown = await approve(NAME, "--for", "30d", "--request", first["request"])
-        for text in ("ada (as the hub says)", "Risk \\x1b[2Jstudy", '{"lr": 0.5}', "client.py", "no limit"):
+        for text in ("ada (unverified)", "Risk \\x1b[2Jstudy", '{"lr": 0.5}', "client.py", "no limit"):
             assert text in shown
-        assert "\nIn short:\n  Rows of persons can leave: your rule does not filter" in shown
+        assert "\nIn short:\n  Raw records can leave this edge, because your rule does not filter" in shown
         assert bundle.pack(tmp_path / "saved").digest == agent.hub.app.digest
         await cluster.runs(await cluster.pod())
         await agent.hub.hear_state("RUNNING")

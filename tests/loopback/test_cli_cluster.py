@@ -94,10 +94,10 @@ def test_a_token_is_made_listed_and_revoked(cluster: Terminal, hub: str) -> None
     token, token_id, ca_hash = match.groups()
     assert ca_hash == hub
     assert created.stderr == (
-        f"Token {token_id} is valid for one join by zurich, within 88200s; it is accepted at once.\n"
-        "The edge's firewall must allow outgoing TCP to hub.example.org:443, without TLS inspection. If it "
-        "filters by server name, hub.example.org is the only name that it needs.\n"
-        "Run this with the kubeconfig of the edge:\n"
+        f"Token {token_id} is valid for one join by zurich, within 88200s; the cluster is approved "
+        "automatically.\nThe edge's firewall must allow outgoing TCP to hub.example.org:443, without TLS "
+        "inspection. If it filters by server name, hub.example.org is the only name that it needs.\nRun this "
+        "with the kubeconfig of the edge:\n"
     )
     secret = cluster.get("Secret", token_secrets.name_of(token_id), "hub")
     assert secret is not None
@@ -146,9 +146,9 @@ def test_a_token_says_where_the_hub_is(cluster: Terminal, hub: str) -> None:
     silent = cluster.hanse("token", "create", "-n", "hub")
     assert silent.exit_code == 2
     assert silent.stderr == (
-        "hanse: Service hanse-door has no address that edges can reach; wait for its load balancer, or "
-        "run `hanse install --node-port 30443`, or name the address with --hub HOST:PORT. For an edge on "
-        "this cluster, add --hub hanse-door.hub.svc:443\n"
+        "hanse: Service hanse-door has no address that edges can reach; wait for its load balancer, or run "
+        "`hanse install --node-port 30443`, or pass the address with --hub HOST:PORT. For an edge on this "
+        "cluster, add --hub hanse-door.hub.svc:443\n"
     )
     assert cluster.hanse("token", "list", "-n", "hub", "-o", "json").stdout == "[]\n"
     cluster.put(
@@ -528,11 +528,11 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
         "the namespace learning stays, with edgepolicy/mine, persistentvolumeclaim/patients\n"
     )
     assert left.stdout.startswith(
-        "left the federation; deleted the agent, its credentials, permissions and configuration\n"
-        "the hub could not be notified: it lists zurich as disconnected, and trainings may wait for it; "
-        "its administrator ends that with `hanse clusters expel zurich`\n"
-        "EdgeDatasets, EdgePolicies, their CRDs and ClusterRoles, PVCs with datasets that were fetched, "
-        "and the default-deny NetworkPolicy stay;"
+        "left the federation; deleted the agent, its credentials, permissions and configuration\nthe hub "
+        "could not be notified: it lists zurich as disconnected, and trainings may wait for it; its "
+        "administrator can remove it with `hanse clusters expel zurich`\nEdgeDatasets, EdgePolicies, their "
+        "CRDs and ClusterRoles, PVCs with datasets that were fetched, and the default-deny NetworkPolicy "
+        "stay;"
     )
     assert left.stdout.endswith("removes it with `kubectl delete edgecluster zurich`\n")
     for kind, name in (
@@ -554,7 +554,7 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
     again = cluster.hanse("leave", "-n", "learning")
     assert (again.exit_code, again.stdout) == (
         0,
-        "there is no agent in namespace learning any more; still there, as the owner's own: edgepolicy/mine, "
+        "there is no agent in namespace learning any more; your own objects remain: edgepolicy/mine, "
         "persistentvolumeclaim/patients; `hanse leave --purge` deletes EdgeDatasets, EdgePolicies and their "
         "CRDs\n",
     )
@@ -614,7 +614,7 @@ def test_a_purge_deletes_what_hanse_made_and_no_data_of_the_owner(cluster: Termi
     assert purged.stdout == (
         "there was no agent in namespace purged any more; deleted edgepolicy/mine, "
         "persistentvolumeclaim/fetched\nthe namespace stays; `kubectl delete namespace purged` deletes it "
-        "with all that is in it\n"
+        "with everything in it\n"
     )
     assert cluster.get("EdgePolicy", "mine", "purged") is None
     assert cluster.is_going("PersistentVolumeClaim", "fetched", "purged")
@@ -1073,8 +1073,8 @@ def test_an_agent_that_does_not_end_holds_up_no_one_who_leaves(cluster: Terminal
     assert left.exit_code == 1
     assert left.stderr == (
         "hanse: pods of namespace stuck still run after 1 s; see `kubectl -n stuck get pods`, and run this "
-        "again; the hub could not be notified: it lists this cluster as disconnected, and trainings may "
-        "wait for it; its administrator ends that with `hanse clusters expel NAME`\n"
+        "again; the hub could not be notified: it lists this cluster as disconnected, and trainings may wait "
+        "for it; its administrator can remove it with `hanse clusters expel NAME`\n"
     )
     cluster.do(lambda api: api.delete("Namespace", "stuck"))
 

@@ -96,7 +96,7 @@ def test_a_second_call_needs_no_option_and_keeps_the_settings(cluster: terminal.
     waiting = install(cluster, *options, *reach, typed="pass:word\n")
     assert (
         waiting.exit_code == 1
-        and "does not run after" in waiting.stderr
+        and "is not running after" in waiting.stderr
         and "pass:word" not in waiting.output
     )
     login = json.loads(
@@ -168,7 +168,7 @@ def test_it_takes_over_a_hub_from_the_file_with_its_patched_node_port(cluster: t
         ),
     ):
         assert kubectl.run(*command, kubeconfig=cluster.kubeconfig).returncode == 0
-    assert "does not run after" in install(cluster, "--registry", "own.example/hanse").stderr
+    assert "is not running after" in install(cluster, "--registry", "own.example/hanse").stderr
     door = cluster.get("Service", *DOOR)["spec"]
     assert (door["type"], door["externalTrafficPolicy"], door["ports"][0]["nodePort"]) == (
         "NodePort",

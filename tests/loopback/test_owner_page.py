@@ -98,7 +98,7 @@ async def test_an_owner_decides_about_what_the_page_shows(
         ask_with(f"# {MARKUP}\u200b")
         await owner_page.review(page, NAME)
         await expect(page.locator("#terms")).to_contain_text(f"{MARKUP}\\u202e")
-        await expect(page.locator("#answer")).to_contain_text("Rows of persons can leave")
+        await expect(page.locator("#answer")).to_contain_text("Raw records can leave this edge")
         await expect(page.locator(".listing")).to_contain_text(f"# {MARKUP}\\u200b")
         await expect(page.locator("main img")).to_have_count(0)
         await press_from_another_origin(page)

@@ -88,7 +88,7 @@ def test_an_edit_starts_an_ended_training_again_and_keeps_its_log(tries: Tries) 
     assert "riga.client | 31 rows" in tries.hanse("logs", f"{TEAM}/tides", "-f")
     tries.apply()
     tries.project.edit("print(1)")
-    assert "would start again" in tries.apply("--dry-run=server")
+    assert "would start over" in tries.apply("--dry-run=server")
     assert tries.stored() == before
 
     assert MODEL["uri"] in tries.apply()

@@ -212,7 +212,8 @@ class Run:
         left += [f"file {path}" for path in files(self.temporary)]
         if self.process.returncode != -signal.SIGKILL:  # else it could tell nothing
             printed = self.stdout + self.stderr
-            left += [f"results {run}" for run in self.place.glob("hanse-runs/*") if str(run) not in printed]
+            runs = self.place.glob("hanse-runs/*")
+            left += [f"results {run}" for run in runs if f"hanse-runs/{run.name}" not in printed]
         return left
 
     def assert_nothing_left(self) -> None:

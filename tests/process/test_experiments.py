@@ -76,7 +76,7 @@ def test_a_sweep_ranks_its_runs_and_outlasts_one_that_fails(tmp_path: Path, star
     assert (best["name"], best["metrics"]["total"], second["metrics"]["total"]) == ("rounds=2", 30, 15)
     assert best["run"] == sweep.report["best"]
     assert best["tags"] == ["mine", sweep.report["tag"]]
-    assert sweep.stderr.count("isolate nothing") == 1
+    assert sweep.stderr.count("do not isolate the app") == 1
     assert "three is unlucky" in failed["message"]
     assert Path(sweep.report["picture"]).read_bytes().startswith(b"\x89PNG")
     sweep.assert_nothing_left()

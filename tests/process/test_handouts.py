@@ -123,7 +123,7 @@ def test_an_owner_who_tests_a_handout_reads_what_the_hub_can_learn(project: Path
     printed = " ".join(type_command(project.parent, "policy", "test", *files, "--examples", 100).split())
 
     assert "It uses only the columns age, condition, load, temperature." in printed
-    assert "runs the hub can compute single persons' values" in printed
+    assert "runs the hub can compute individuals' values" in printed
 
 
 def test_overrides_are_handed_out_and_one_for_a_simulated_edge_is_named(project: Path) -> None:

@@ -133,7 +133,7 @@ def test_the_report_says_what_a_gate_has_held_back(tmp_path: Path, monkeypatch: 
     page = words(run.report())
 
     assert "the rules of kiel have held back its own model." in page
-    assert "“kiel alone” could be better without its gate: release.arrays leaves out arrays" in page
+    assert "“kiel alone” could be better without its gate: release.arrays omits arrays" in page
     assert (
         "At kiel, the egress policy withholds all metrics, because the training states no last round" in page
     )

@@ -72,5 +72,5 @@ def test_a_crash_and_a_resume_change_no_random_number(tmp_path: Path, start: Sta
     generators = random.Random(1), np.random.RandomState(2), np.random.default_rng(3)
     expected = sum(generator.random() for generator in generators for _ in range(ROUNDS))
     assert load_file(second.report["model"]["path"])["bias"] == pytest.approx(expected, rel=1e-5)
-    assert "its other variables start again" in second.stderr
+    assert "its other variables are reset" in second.stderr
     assert "edge-1, edge-2: a restart of the ClientApp has reset tiny.client_app.changes;" in second.stderr

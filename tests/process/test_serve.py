@@ -25,7 +25,7 @@ def test_the_printed_command_gets_a_prediction(tmp_path: Path, start: conftest.S
     stored_models.of_hospitals(tmp_path / "run")
     run = start("serve", tmp_path / "run", "--port", 0)
     run.until(lambda: "curl" in run.stdout and run.stdout.endswith("\n"), "it prints the command")
-    command = re.search(r"^ask it +(curl .*)$", run.stdout, re.MULTILINE)
+    command = re.search(r"^query it +(curl .*)$", run.stdout, re.MULTILINE)
     assert command is not None
     assert run.listening()
     assert run.addresses == {"0100007F"}  # 127.0.0.1

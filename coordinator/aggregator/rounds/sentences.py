@@ -128,8 +128,7 @@ def still_asking(
 
 def resuming(round_: int) -> str:
     """Return that nothing is sent until the restarted app has reached its earlier position."""
-    where = "the journal answers it until it is where it was before"
-    return f"{_head(round_)}: the app runs again, and {where}"
+    return f"{_head(round_)}: the app has restarted, and is replaying its journal"
 
 
 def waits_for_more(round_: int, connected: Sequence[str], missing: Sequence[tuple[str, str]] = ()) -> str:

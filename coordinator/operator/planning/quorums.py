@@ -136,8 +136,8 @@ def _explain_wait(
         )
     if all(membership.reason == Reason.DATASET_NOT_OFFERED for membership in selected):
         return TrainingReason.NO_SUCH_DATASET, (
-            f"No cluster offers the dataset {snap.training.spec.dataset}; correct spec.dataset, or ask an "
-            "owner to declare an EdgeDataset of this name."
+            f"No cluster offers the dataset {snap.training.spec.dataset}; fix spec.dataset, or ask an owner "
+            "to declare an EdgeDataset of this name."
         )
     absent = [
         membership

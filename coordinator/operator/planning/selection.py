@@ -376,7 +376,7 @@ def _derive_membership(cluster: snapshot.Cluster, snap: snapshot.Snapshot) -> Me
         return _make_placed(name, _parse_state(progress.state), note.reason, note.message)
     if report is None or report.state in (AssignmentState.UNSPECIFIED, AssignmentState.STOPPED):
         return _make_placed(
-            name, State.SELECTED, "", "The hub has asked its agent to take part.", agreed=False
+            name, State.SELECTED, "", "The hub has asked its agent to participate.", agreed=False
         )
     if report.state == AssignmentState.WAITING:
         # A claim is not bound in the first second of a pod, and the client of a drained node waits for

@@ -365,8 +365,8 @@ def _unevaluated(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         return [before.stored()] if before.type and not progress.round else []
     message = (
         f"No cluster has evaluated the model of round {progress.unevaluated_round}, so its quality is "
-        "unknown. The clusters' entries have the errors. Correct the ClientApp's evaluation, or ask for "
-        "none (fraction_evaluate=0)."
+        "unknown. See status.clusters for the errors. Fix the ClientApp's evaluation, or disable it "
+        "(fraction_evaluate=0)."
     )
     return [conditions.condition(Condition.EVALUATED, False, Reason.EVALUATION_FAILED, message)]
 
@@ -378,7 +378,7 @@ def _unused_clusters(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         return [before.stored()] if before.type and not progress.round else []
     message = (
         f"No update of {sentences.listed(progress.unused_clusters)} has counted, so the model has learned "
-        "nothing there. The clusters' entries have the causes."
+        "nothing there. See status.clusters for the causes."
     )
     return [conditions.condition(Condition.CONTRIBUTED, False, Reason.NO_UPDATE_COUNTED, message)]
 
@@ -464,7 +464,7 @@ def _quorum(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[bool, 
         knows_end = progress.finished is not None
     promises_more = reason == Reason.WAITING_FOR_CLUSTERS or (reason == Reason.QUORUM_LOST and not knows_end)
     if has_ended and promises_more:
-        message = "Too few clusters took part when the training ended."
+        message = "Too few clusters were participating when the training ended."
     return is_reached, reason, message
 
 
@@ -512,7 +512,7 @@ def _running(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[str, 
         case desired.Stage.STOPPING:
             return (
                 Reason.STOPPING,
-                "spec.stop is true: the aggregator stores the model of its last round and ends.",
+                "spec.stop is true: the aggregator stores the model of its last round and exits.",
             )
         case desired.Stage.ENDED if plan.failure is None and not plan.stopped:
             return Reason.ALL_ROUNDS_DONE, "The training is over."
@@ -525,7 +525,7 @@ def _running(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[str, 
             outcome = "begins at round 1" if snap.training.spec.confidential else "resumes in the same round"
             return (
                 Reason.WAITING_FOR_CLUSTERS,
-                f"It is paused until enough clusters can take part, and then {outcome}.",
+                f"It is paused until enough clusters can participate, and then {outcome}.",
             )
         case desired.Stage.SUSPENDED:
             return Reason.SUSPEND_REQUESTED, _SUSPENDED
@@ -598,7 +598,7 @@ def _cluster(
         if plan.failure is not None and reason in _FATAL_REASONS:
             state, otherwise = State.FAILED, ""
         elif before.last_update_at or (_contributed(progress) if progress else plan.failure is None):
-            state, otherwise = State.COMPLETED, "It took part until the training ended."
+            state, otherwise = State.COMPLETED, "It participated until the training ended."
             if _keeps_results(membership.cluster, snap):
                 otherwise += " What its ClientApp has written stays there; ask the dataset's owner."
         else:

@@ -48,7 +48,7 @@ def export(
     from hanse.backup import archives, exporting
 
     if os.path.lexists(file):
-        raise Refused(f"{file} exists; name a new file")
+        raise Refused(f"{file} exists; choose a new file")
     if not file.parent.is_dir():
         raise Refused(f"{file.parent} is not a directory; create it first")
     passphrase = _passphrase(passphrase_file, is_new=True)
@@ -64,9 +64,9 @@ def export(
     output.result(form, "\n".join(lines), document)
     if running:
         output.note(
-            f"still running: {sentences.listed(running, 5)}. That is fine for a backup. To move the hub, "
-            f"run `{session.command('trainings', 'suspend', running[0])}` for each and export again, or the "
-            "copied journals can be damaged or lack rounds"
+            f"still running: {sentences.listed(running, 5)}. That is fine for a backup. To move the hub, run "
+            f"`{session.command('trainings', 'suspend', running[0])}` for each and export again, or the "
+            "copied journals can be damaged or miss rounds"
         )
 
 

@@ -136,4 +136,6 @@ class _Terminal(Reporter):
             yield functools.partial(bar.advance, bar.add_task(title, total=total_bytes))
 
     def training(self, *, starts_edges: bool) -> view.View:
-        return view.for_console(self._console, starts_edges=starts_edges)
+        return view.for_console(
+            self._console, starts_edges=starts_edges, is_verbose=output.is_set(output.VERBOSE)
+        )

@@ -27,7 +27,7 @@ EXIT_CODES = {
         "The command ran and failed. `watch` and `apply`: the training failed, was stopped or deleted, or "
         "did not end within `--timeout`."
     ),
-    CANNOT_START: "Nothing was done. The message says what to correct.",
+    CANNOT_START: "Nothing was done. The message says what to fix.",
     INTERRUPTED: "The command was interrupted by Ctrl-C or SIGTERM.",
 }
 """What the exit codes of all commands mean."""

@@ -132,7 +132,7 @@ def offer(
     if "allow" in columns:
         lines.append(f"templates may use only {', '.join(columns['allow'])}")
     if "person" in columns:
-        lines.append(f"persons are counted by the column {columns['person']}")
+        lines.append(f"people are counted by the column {columns['person']}")
     warnings = [*proposal.warnings, *advice.warnings]
     lines += [f"warning: {warning}" for warning in warnings]
     if advice.proposal:

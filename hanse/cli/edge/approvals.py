@@ -71,14 +71,14 @@ def approve(
     if request and (withdraw or decided):
         chosen.append("--request")
     if len(chosen) > 1:
-        raise Refused(f"{sentences.listed(chosen)} exclude each other; give one of them")
+        raise Refused(f"{sentences.listed(chosen)} exclude each other; pass only one of them")
     session = options.session()
     if decided:
         _list_verdicts(session, namespace, training, form)
         return
     if not training:
         if chosen or request:
-            raise Refused(f"{(chosen or ['--request'])[0]} needs a training; name it as NAMESPACE/NAME")
+            raise Refused(f"{(chosen or ['--request'])[0]} needs a training; pass it as NAMESPACE/NAME")
         _list_waiting(session, namespace, form)
         return
     kube_api.namespaced(training)
@@ -120,8 +120,8 @@ def _ask(open_reviews: Sequence[approvals.Review], *, yes: bool) -> None:
         return
     if not all(terminals):
         raise Refused(
-            "nothing was approved, because the command cannot ask you beside a pipe or a redirection; "
-            "add --show to read or save the review, or --yes to approve"
+            "nothing was approved, because the command cannot prompt you while its input or output is "
+            "redirected; add --show to read or save the review, or --yes to approve"
         )
     with contextlib.suppress(typer.Abort):  # the input has ended
         if typer.confirm(f"Approve {open_reviews[0].training}?", err=True):
@@ -137,7 +137,7 @@ def _report(form: output.Output, training: str, outcome: str, policies: list[str
 def _list_waiting(session: Session, namespace: str, form: output.Output) -> None:
     documents = access.run(session, namespace, approvals.waiting)
     rows = [{"TRAINING": item["training"], "POLICY": item["policy"], **_columns(item)} for item in documents]
-    output.listing(form, documents, rows, "no training waits for an approval", wide=("REQUEST",))
+    output.listing(form, documents, rows, "no training is waiting for approval", wide=("REQUEST",))
 
 
 def _list_verdicts(session: Session, namespace: str, training: str, form: output.Output) -> None:
@@ -170,17 +170,17 @@ def _text(open_reviews: Sequence[approvals.Review]) -> str:
 
 
 def _lines(review: approvals.Review) -> Iterator[str]:
-    yield f"{review.training} waits for an approval in EdgePolicy {review.policy}"
+    yield f"{review.training} is waiting for approval in EdgePolicy {review.policy}"
     if (request := review.request) is not None:
         answer = review.answer()
         yield from _section("In short", answer.summary)
         yield from _section("In detail", answer.details)
         yield from _section("Differences from the template", _as_code(review.template_difference()))
-        yield "What it asks for:"
+        yield "Requested training:"
         facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}
         facts |= {part.label: value or f"({part.if_empty})" for part, value in review.parts()}
         if request.terms.creator:
-            facts["Creator"] += " (as the hub says)"
+            facts["Creator"] += " (unverified)"
         yield from (f"  {label + ':':<12}{value}" for label, value in facts.items())
         yield from _section("Signatures and reviews", request.signatures or ["none that your keys confirm"])
         yield from _section("What can leave, in figures", request.leaves)
@@ -189,7 +189,7 @@ def _lines(review: approvals.Review) -> Iterator[str]:
         if review.has_known_code:
             sizes = [f"{len(sizes)} files, whose code is the template's"]
         yield from _section("Files (--save DIR writes them)", sizes)
-        yield from _section("Packages and files that it brings", app.packages() or ["none"])
+        yield from _section("Bundled packages and files", app.packages() or ["none"])
         yield from _section("Who supplies the packages", review.origins)
         yield from _section("Lines that may not look like what they are", review.unusual_lines)
     if (last := review.last_approved) is not None:

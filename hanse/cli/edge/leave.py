@@ -99,7 +99,7 @@ def _lines(
         yield f"there was no agent in namespace {namespace} any more; deleted {', '.join(purged)}"
     elif remaining:
         yield (
-            f"there is no agent in namespace {namespace} any more; still there, as the owner's own: "
+            f"there is no agent in namespace {namespace} any more; your own objects remain: "
             f"{', '.join(remaining)}; `hanse leave --purge` deletes EdgeDatasets, EdgePolicies and their CRDs"
         )
     else:
@@ -114,7 +114,7 @@ def _lines(
     if leaving.named(leaving.GATE_CLAIM) in remaining:
         yield f"the audit log stays on PVC {edge_manifests.GATE}; `hanse audit show` reads it"
     if purged:
-        yield f"the namespace stays; `kubectl delete namespace {namespace}` deletes it with all that is in it"
+        yield f"the namespace stays; `kubectl delete namespace {namespace}` deletes it with everything in it"
     if notice.is_member:
         yield (
             "the hub still lists this cluster; its administrator removes it with `kubectl delete "

@@ -98,7 +98,7 @@ def stop_training(
     Example: `hanse policy stop cardiology/hospitals`
     """
     if everything == bool(training):
-        raise Refused("name one training as NAMESPACE/NAME, or give --all")
+        raise Refused("specify one training as NAMESPACE/NAME, or pass --all")
     if everything:
         _halt(namespace, form, undo=undo)
         return
@@ -115,13 +115,17 @@ def _halt(namespace: str, form: output.Output, *, undo: bool) -> None:
     trainings: list[str] = []
     if undo:
         access.run(options.session(), namespace, halts.lift)
-        text = "The edge is no longer halted. Your rules decide again, and waiting trainings go on."
+        text = "The edge is no longer halted. Your rules decide again, and waiting trainings continue."
     else:
         trainings = access.run(options.session(), namespace, halts.halt)
-        ended = f"The clients of {sentences.listed(trainings)} have ended" if trainings else "No client runs"
+        ended = (
+            f"The clients of {sentences.listed(trainings)} have stopped"
+            if trainings
+            else "No client is running"
+        )
         text = (
-            f"The edge is halted. {ended}, and model servers end within seconds.\n"
-            "To let all go on: hanse policy stop --all --undo"
+            f"The edge is halted. {ended}, and model servers stop within seconds.\nTo lift the halt: hanse "
+            "policy stop --all --undo"
         )
     output.result(form, text, {"halted": not undo, "policy": halts.POLICY_NAME, "trainings": trainings})
 
@@ -139,14 +143,14 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
         if document.get(field):
             yield title
             yield from (f"  {tables.plain(sentence)}" for sentence in document[field])
-    yield "What it asks for:"
+    yield "Requested training:"
     for part, value in behaviour.list_shown_parts(approvals.Terms.model_validate(document["terms"])):
         yield f"  {part.label + ':':<12}{hidden_text.visible(value) or f'({part.if_empty})'}"
     if document.get("settings"):
         yield "Who chooses the settings:"
         yield from (f"  {tables.plain(sentence)}" for sentence in document["settings"])
     if "packages" in document:
-        yield "What the app brings:"
+        yield "Bundled packages and files:"
         for package in document["packages"]:
             licence = package["licence"] or "licence not read (see --licences)"
             size = sentences.size(package["bytes"])

@@ -49,7 +49,7 @@ def support_bundle(
     session = options.session()
     path = to or Path(f"hanse-support-{dt.datetime.now(dt.UTC):%Y%m%d-%H%M%S}.tar.gz")
     if path.exists() or not path.parent.is_dir():
-        raise Refused(f"--to {path}: name a new file in a directory that exists")
+        raise Refused(f"--to {path}: choose a new file in a directory that exists")
     if training is not None:
         bundle = session.run(bundles.of_training, session.training_name(training, namespace), hub_namespace)
     elif not namespace and not session.names_cluster and (machine := machines.find(session)) is not None:
@@ -59,5 +59,5 @@ def support_bundle(
     bundle.write(path)
     for line in bundle.left_out:
         session.note(f"left out: {line}")
-    text = f"{path} has {len(bundle.files)} files; read them before you pass it on"
+    text = f"{path} has {len(bundle.files)} files; review them before you share it"
     output.result(form, text, {"path": str(path), "files": sorted(bundle.files), "leftOut": bundle.left_out})

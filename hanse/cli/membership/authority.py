@@ -29,7 +29,7 @@ _PHASES = {
     Phase.PREPARED: "step 1 of 4, a new CA waits until a coordinator publishes it",
     Phase.PUBLISHED: "step 2 of 4, both CAs are trusted and the old one signs",
     Phase.SIGNING: "step 3 of 4, the new CA signs, and the old one is retired when all have followed",
-    Phase.REPLACING: "the coordinator has not yet ended all that the old key could have forged",
+    Phase.REPLACING: "the coordinator has not yet revoked everything that the old key could have forged",
 }
 
 _NEXT_STEPS = {
@@ -41,9 +41,9 @@ _NEXT_STEPS = {
 }
 
 _CONSEQUENCES = """\
-This replaces the hub's CA at once, and cannot be undone:
+This replaces the hub's CA immediately, and cannot be undone:
   - Every edge is disconnected until its owner confirms the new CA with one command.
-  - Running trainings pause until enough edges are back, and then resume. Confidential ones begin again.
+  - Running trainings pause until enough edges are back, and then resume. Confidential ones start over.
   - All join tokens are deleted.
 If the key has not leaked, use `hanse ca rotate`, which disconnects nobody."""
 
@@ -134,7 +134,7 @@ def _lines(state: ca_state.Status) -> Iterator[str]:
         yield (
             f"\nThe hub cannot trace these clusters' keys back to their join: {sentences.listed(unproven)}. "
             "Either the hub was restored, or somebody has forged their certificates. After a leak they need "
-            "a token. To mend that, send their owners the join command from `hanse token create --cluster "
+            "a token. To fix that, send their owners the join command from `hanse token create --cluster "
             "NAME`."
         )
     if any(member.standing in (Standing.UNCONFIRMED, Standing.EXPIRED) for member in state.members):

@@ -91,7 +91,7 @@ def show(
     records = session.run(invitations.listed, namespace)
     ordered = sorted(records, key=lambda record: (record.expires_at, record.token_id))
     rows = [_row(record, now) for record in ordered]
-    if_empty = f"there are no join tokens; make one with: {session.command('token', 'create')}"
+    if_empty = f"there are no join tokens; create one with: {session.command('token', 'create')}"
     output.listing(form, [invitations.document(record, now) for record in records], rows, if_empty)
 
 
@@ -115,11 +115,11 @@ def revoke(
 def explanation(invitation: invitations.Invitation, expires: str, *, for_machine: bool = False) -> str:
     """Return a description of a new token: who may use it, until when, and what the edge needs."""
     record = invitation.record
-    usable_by = f"by {record.cluster}" if record.cluster else "by any one cluster; replace NAME by its name"
+    usable_by = f"by {record.cluster}" if record.cluster else "by any one cluster; replace NAME with its name"
     then = (
-        "it is accepted at once"
+        "the cluster is approved automatically"
         if record.approves
-        else "it then waits for `hanse clusters approve " + (record.cluster or "NAME") + "`"
+        else "the cluster then waits for `hanse clusters approve " + (record.cluster or "NAME") + "`"
     )
     return (
         f"Token {record.token_id} is valid for one join {usable_by}, within {expires}; {then}.\n"

@@ -53,7 +53,7 @@ def approve(names: Names, form: output.Form = output.Output.TEXT) -> None:
     Example: `hanse clusters approve zurich cleveland`
     """
     session = options.session()
-    effect = "is accepted and takes part in trainings from now on"
+    effect = "is accepted and can now participate in trainings"
     _set_acceptance(session, names, api_cluster.Acceptance.ACCEPTED, effect, form)
 
 

@@ -135,7 +135,7 @@ async def _until_interrupted(
     text = f"{model.name}, version {model.version}, is served at {url}"
     if description := untrusted_text.one_line(model.predictor.description):
         text += f"\nmodel     {description}"
-    text += f"\nask it    {request}\nor open   {url}/ for a form"
+    text += f"\nquery it  {request}\nor open   {url}/ for a form"
     document = {"url": url, "model": model.name, "version": model.version, "sha256": model.sha256}
     output.result(form, text, {**document, "request": request})
     await asked_to_stop.wait()

@@ -98,7 +98,7 @@ def up(
             name, names, kubernetes or previous_plan.kubernetes, node_image, ipv6 or previous_plan.ipv6
         )
         if plan.ipv6 and lab.provider is not interface.Provider.BARE:
-            raise interface.LabError("only labs of the provider bare have IPv6: add --provider bare")
+            raise interface.LabError("only labs with the bare provider support IPv6: add --provider bare")
         began = time.monotonic()
         if with_images:
             cluster_images.start_and_load(lab, plan, _Progress(form))
@@ -132,7 +132,7 @@ def down(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None
         progress = _Progress(form)
         if saved_state := state.State(name).read():
             clusters = ", ".join(saved_state[0].clusters)
-            progress(name, f"removing the clusters {clusters} with all that is stored in them")
+            progress(name, f"removing the clusters {clusters} and everything stored in them")
         removed = choose.lab(name).down(progress)
         message = f"lab {name} is gone" if removed else f"there is no lab {name}"
         output.result(form, message, {"name": name, "removed": removed})

@@ -19,6 +19,7 @@ from hanse.cli.common import note_options, options, output, times
 from hanse.cli.simulation import lab
 from hanse.display import view
 from hanse.results import outcomes, run_notes
+from hanse.session import suggestions
 from hanse.session.errors import Refused
 from hanse.simulation import examples, local_run, resuming, summary, sweep_settings
 from hanse.simulation.local import checkpoints, debugger, engine, fork_servers, pools
@@ -242,6 +243,7 @@ def simulate(
     if parallel and not sweep:
         raise Refused("--parallel is for the runs of --sweep")
     console, is_quiet = Console(stderr=form.is_document), output.is_set(output.QUIET)
+    is_verbose = output.is_set(output.VERBOSE)
     with _interruptible(), contextlib.ExitStack() as cleanup:
         cleanup.callback(fork_servers.close)  # a command has no next run
         if sweep:
@@ -265,15 +267,17 @@ def simulate(
             port=port,
             metrics_port=metrics_port,
             shows_logs=logs,
-            shows_routine_logs=output.is_set(output.VERBOSE),
+            shows_routine_logs=is_verbose,
             has_terminal=debugger.has_terminal(),
         )
         with local_run.environment_of(request), simulation.prepared():
+            if keep_lab:
+                cleanup.callback(_describe_kept_lab, console, simulation.plan.edges[0].name)
             if page := page or bool(request.owned_edge):
                 from hanse.cli.training import ui  # only the page needs a web server
 
                 cleanup.enter_context(ui.beside(simulation.directory, request.owned_edge))
-            display = view.Silent() if is_quiet else view.for_console(console)
+            display = view.Silent() if is_quiet else view.for_console(console, is_verbose=is_verbose)
             outcome = session.complete(
                 local_run.train_on_clusters(simulation, on.value, kubernetes, node_image, keep_lab, display)
                 if on_clusters
@@ -316,6 +320,8 @@ def _sum_up(
             outcome.tracking = tracking.finish(simulation.session, simulation.directory, request.track)
         output.show(form, dataclasses.asdict(outcome))  # a program need not wait for a picture
         return
+    if continuation:  # the note above goes into log files, so only this one is shortened
+        continuation = resuming.next_command(suggestions.shorten(simulation.directory), request)
     summary.show(
         console,
         outcome,
@@ -328,6 +334,26 @@ def _sum_up(
             tracking.sentence(tracking.finish(simulation.session, simulation.directory, request.track))
         )
     summary.draw(console, outcome, simulation.directory)  # last, because it takes a second
+
+
+def _describe_kept_lab(console: Console, edge: str) -> None:
+    """Print the commands that reach and remove the clusters, if the run got far enough to create them."""
+    from hanse.lab import state
+    from hanse.simulation.clusters import engine as cluster_engine
+
+    name = cluster_engine.LAB
+    if state.State(name).read() is None:
+        return
+    hub, at_edge = (suggestions.command("lab", "kubeconfig", word, "--name", name) for word in ("hub", edge))
+    lines = (
+        "",
+        "The clusters are still running.",
+        f'hub          kubectl --kubeconfig "$({hub})" get federatedtrainings -A',
+        f'edge         kubectl --kubeconfig "$({at_edge})" get edgedatasets,edgepolicies -A',
+        f"remove       {suggestions.command('lab', 'down', '--name', name)}",
+    )
+    with contextlib.suppress(*view.OUTPUT_LOST):
+        console.print("\n".join(lines), highlight=False, markup=False, soft_wrap=True)
 
 
 def _until_interrupted() -> None:

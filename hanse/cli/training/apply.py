@@ -97,7 +97,7 @@ def apply(
     """
     session = options.session(form)
     if bool(file) == bool(filename):
-        raise Refused("name one manifest, as in `hanse apply training.yaml`")
+        raise Refused("specify one manifest, as in `hanse apply training.yaml`")
     place = Path(file or filename)
     packed = packing.submission_of(session, place, settings or [], namespace, signature_paths or ())
     submission.check(session, packed, place, asks_hub=dry_run is not DryRun.CLIENT)
@@ -120,7 +120,7 @@ def apply(
         output.result(form, "\n".join(lines), {"apiVersion": "v1", "kind": "List", "items": objects})
         return
     if len(names) == 1 and not no_watch:
-        output.note(f"{names[0]} is applied; Ctrl-C ends this display, and the training continues")
+        output.note(f"{names[0]} is applied; Ctrl-C stops watching, and the training continues")
         watch.to_the_end(session, names[0], timeout, form, shows_logs=logs)
         return
     nexts = [session.command("watch", name) for name in names]
@@ -135,7 +135,7 @@ def _confirm_restarts(
 ) -> None:
     concerns = restarts.concerns_of(needed)
     if is_dry_run:
-        concerns = [*(f"{restart.earlier.full_name} would start again." for restart in needed), *concerns]
+        concerns = [*(f"{restart.earlier.full_name} would start over." for restart in needed), *concerns]
     if not concerns:
         return
     has_terminal = sys.stdin is not None and sys.stdin.isatty()
@@ -148,7 +148,7 @@ def _confirm_restarts(
             "nothing was applied, because the change needs a new start, and there is no terminal to ask at. "
             f"{' '.join(concerns)} Add --yes to agree, or change metadata.name"
         )
-    elif not typer.confirm("\n".join([*concerns, "Start again with the changes?"]), err=True):
+    elif not typer.confirm("\n".join([*concerns, "Start over with the changes?"]), err=True):
         raise Refused("nothing was applied; to keep both trainings, change metadata.name")
 
 

@@ -39,7 +39,7 @@ class Notice:
             )
         return (
             f"the hub could not be notified: it lists {self._identity} as disconnected, and trainings may "
-            f"wait for it; its administrator ends that with `hanse clusters expel {self.name}`"
+            f"wait for it; its administrator can remove it with `hanse clusters expel {self.name}`"
         )
 
     @property

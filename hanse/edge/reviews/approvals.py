@@ -139,9 +139,9 @@ class Review:
 
 def _describe_asker(terms: approvals.Terms) -> str:
     team = terms.training.partition("/")[0]
-    who = f"{terms.creator} of the team {team}" if terms.creator else f"the team {team}"
-    why = f", for the purpose “{terms.purpose}”" if terms.purpose else ", and states no purpose"
-    return hidden_text.visible(f"The hub says that {who} asks{why}.")
+    who = f"{terms.creator}, team {team}" if terms.creator else f"team {team}"
+    why = f"“{terms.purpose}”" if terms.purpose else "not stated"
+    return hidden_text.visible(f"Requested by: {who} (unverified). Purpose: {why}.")
 
 
 # ---- reading ----
@@ -229,7 +229,7 @@ def save_app(open_reviews: Sequence[Review], directory: Path) -> None:
         raise Refused(f"the app cannot be saved: {review.gaps[0]}")
     try:
         if directory.exists() and any(directory.iterdir()):
-            raise Refused(f"{directory} is not empty; name a new directory")
+            raise Refused(f"{directory} is not empty; choose a new directory")
         directory.mkdir(parents=True, exist_ok=True)
         bundle.unpack(review.app.archive, directory)
     except (OSError, app_errors.AppError) as error:
@@ -254,8 +254,8 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
             difference = await asyncio.to_thread(tuple, app_reviews.difference(before, app))
     if app is not None and (paths := app.in_other_encodings()):
         gaps.append(
-            f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run other code "
-            "than an editor shows"
+            f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run different "
+            "code from what an editor shows"
         )
     if app is not None:
         unusual_lines = await asyncio.to_thread(hidden_text.lines_to_look_at, app.files)
@@ -265,7 +265,7 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
             review, origins=origins, template=template, unusual_lines=tuple(unusual_lines)
         )
     if terms.image and "@sha256:" not in terms.image:
-        gaps.append("the image is not named by digest, so its code can change after an approval")
+        gaps.append("the image is not pinned by digest, so its code can change after an approval")
     if cut := [name for name, value in terms.manifest().items() if approvals.is_cut(str(value))]:
         gaps.append(f"only the beginning of {sentences.listed(cut)} is shown; an approval covers all of it")
     return dataclasses.replace(review, app=app, approved_app=before, difference=difference, gaps=tuple(gaps))
@@ -334,7 +334,7 @@ def _verdicts(policy: client.Object) -> _Verdicts:
     try:
         return approvals.verdicts_in(_annotation(policy, approvals.ANNOTATION))
     except ValueError as error:
-        raise Refused(f"EdgePolicy {policy['metadata']['name']}: {error}; correct or remove it") from error
+        raise Refused(f"EdgePolicy {policy['metadata']['name']}: {error}; fix or remove it") from error
 
 
 # ---- deciding ----
@@ -424,8 +424,8 @@ async def _record(edge: access.Edge, open_reviews: Sequence[Review], **fields: A
             text = approvals.annotation_of([*others, approvals.Verdict(terms=terms, **fields)])
             if len(text) > approvals.MAXIMUM_ANNOTATION_BYTES:
                 raise Refused(
-                    f"EdgePolicy {review.policy} has no room for more than its {len(others)} verdicts; "
-                    "remove those of ended trainings with `hanse approve NAMESPACE/NAME --withdraw`"
+                    f"EdgePolicy {review.policy} cannot hold more than its {len(others)} verdicts; remove "
+                    "those of finished trainings with `hanse approve NAMESPACE/NAME --withdraw`"
                 )
             return {approvals.ANNOTATION: text}
 

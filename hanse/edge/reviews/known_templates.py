@@ -59,8 +59,8 @@ class Match:
             title += f" of {self.release}"
         if self.changed_code:
             warning = (
-                f"This app is {title} with changed code, so it may send something else. "
-                f"Have these files read: {sentences.listed(self.changed_code)}."
+                f"This app is {title} with changed code, so it may send something else. Have someone review "
+                f"these files: {sentences.listed(self.changed_code)}."
             )
             return template_promises.Answer([warning])
         settings = " Only its settings differ." if self.template.files != self.app.files else ""

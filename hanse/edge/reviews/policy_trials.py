@@ -165,7 +165,7 @@ async def _from_edge(api: client.Client, namespace: str) -> _Edge:
     deployment = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))
     if deployment is None:
         raise Refused(
-            f"namespace {namespace} has no agent; choose an edge with --context, or name files with --policy"
+            f"namespace {namespace} has no agent; choose an edge with --context, or pass files with --policy"
         )
     resources: list[meta.Resource | manifests.ConfigMap] = []
     for kind in (policy.EdgePolicy.INFO.kind, EdgeDataset.INFO.kind):
@@ -282,7 +282,7 @@ def run(
     policies = [resource for resource in edge.resources if isinstance(resource, policy.EdgePolicy)]
     patterns = (match for owners in policies for rule in owners.spec.rules for match in rule.trainings or ())
     if not hub and (pattern := next((match.hub for match in patterns if match.hub != "*"), "")):
-        raise Refused(f"a rule depends on the hub's name ({pattern}); give that name with --hub")
+        raise Refused(f"a rule depends on the hub's name ({pattern}); pass that name with --hub")
     datasets = [resource.spec for resource in edge.resources if isinstance(resource, EdgeDataset)]
     dataset = next((spec for spec in datasets if spec.name == assignment.dataset), None)
     request = decision.read_request(
@@ -362,7 +362,7 @@ def _brought(session: Session, trial: _Trial, fetches_licences: bool) -> dict[st
         return {}
     if fetches_licences:
         if trial.directory is None:
-            raise Refused("licences are fetched only for an app's directory; name it in spec.app.source.path")
+            raise Refused("licences are fetched only for an app's directory; set spec.app.source.path")
         wheels = [package.wheels[0] for package in trial.lock.every_package]
         # To build a wheel runs code, which the owner has not approved yet.
         blobs.fetch(session, trial.directory, [wheel for wheel in wheels if not resolver.is_built(wheel)])

@@ -36,7 +36,9 @@ def describe_settings(rule: api.PolicyRule) -> list[str]:
         if rule.approval is api.Approval.MANUAL:  # an approval covers the run config
             return []
         cover = ", because no digest or signature covers them" if rule.apps else ""
-        return [f"The hub chooses the app's settings{cover}. `runConfig` in the rule fixes or limits them."]
+        return [
+            f"The hub chooses the app's settings{cover}. To fix or limit them, set `runConfig` in the rule."
+        ]
     return [
         *(
             f"The setting {demand.name} takes only {demand.allowed}."
@@ -47,7 +49,7 @@ def describe_settings(rule: api.PolicyRule) -> list[str]:
             if settings.free
             else []
         ),
-        "Each setting that the rule does not name keeps the app's default.",
+        "Any setting that the rule does not list keeps the app's default.",
     ]
 
 
@@ -76,7 +78,7 @@ def _scope(rule: api.PolicyRule) -> Iterator[str]:
     if rule.datasets is not None:
         yield f"The dataset is {_one_of(rule.datasets)}."
     if rule.creators is not None:
-        yield f"The creator is {_one_of(rule.creators)}, as the hub says{unstated}."
+        yield f"The creator is {_one_of(rule.creators)} (unverified){unstated}."
     if rule.purposes is not None:
         yield f"The purpose is {_one_of([f'“{text}”' for text in rule.purposes])}{unstated}."
     if rule.apps and rule.apps.digests is not None:
@@ -114,17 +116,17 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
         yield from describe_settings(rule)
     yield from _packages(rule)
     if rule.packages and (hashes := rule.packages.from_hub):
-        yield f"Packages come from your image or mirror, except {len(hashes):,} wheels named by hash."
+        yield f"Packages come from your image or mirror, except {len(hashes):,} wheels listed by hash."
     elif (rule.packages and rule.packages.from_hub == ()) or (rule.privacy and rule.privacy.trainer):
         yield "Packages come only from your image or mirror."
     if rule.queue:
         yield f"Clients wait for quota in Kueue's queue {rule.queue.name}."
     if rule.serve is api.Effect.ALLOW:
-        yield "Their models may answer requests at your edge."
+        yield "Their models may be served at your edge."
     elif rule.serve is api.Effect.DENY:
-        yield "Their models may not answer requests at your edge, whatever other rules say."
+        yield "Their models may not be served at your edge, whatever other rules say."
     if rule.serve_tls:
-        yield f"Their models answer only over TLS, with the Secret {rule.serve_tls.secret_name}."
+        yield f"Their models are served only over TLS, with the Secret {rule.serve_tls.secret_name}."
 
 
 def _packages(rule: api.PolicyRule) -> Iterator[str]:
@@ -148,8 +150,8 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
     has_trainer = rule.privacy is not None and rule.privacy.trainer is not None
     if has_trainer:
         yield (
-            "You trust these apps to run DP-SGD: each sees all persons, and must clip each one's change. "
-            "The dataset must be private, and only noisy sums leave."
+            "You trust these apps to run DP-SGD: each app sees everyone's records, and must clip each "
+            "person's change. The dataset must be private, and only noisy sums leave."
         )
     if rule.release is not None:
         yield from release_words.describe(rule.release)
@@ -159,7 +161,7 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
                 "person or row, as the dataset's spec.privacy.unit says."
             )
     elif not masks and not has_trainer:
-        yield "This rule filters nothing: arrays, metrics and error texts may leave."
+        yield "This rule filters nothing: arrays, metrics and error messages may leave."
         if rule.app_output is api.Effect.ALLOW:
             yield release_words.OUTPUT_LEAVES
     if masks:
@@ -169,7 +171,7 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
         )
     if rule.privacy and (attestation := rule.privacy.attestation):
         yield (
-            "Updates go only to an attested aggregator, which must join them with those of "
+            "Updates go only to an attested aggregator, which must combine them with those of "
             f"{attestation.known_members} known gates, yours included."
         )
     if rule.limits and rule.limits.egress_bytes_per_day is not None:

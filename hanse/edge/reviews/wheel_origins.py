@@ -31,13 +31,14 @@ def describe(
             origin = "These come only from your mirror"
         elif request.mirror:
             origin = (
-                "These come from your mirror, and if it lacks one, from the hub, where nobody vouches for it"
+                "These come from your mirror, or from the hub if the mirror does not have them, in which "
+                "case nobody vouches for them"
             )
         elif is_allowed:
             unless = "" if installed.python else ", unless your image has them"
             origin = f"Only the hub supplies these{unless}. They can contain any code"
         else:
-            origin = "Unless your image has these, the training waits until packages.fromHub names them"
+            origin = "Unless your image has these, the training waits until packages.fromHub lists them"
             name += f" ({' or '.join(hashes)})"
         groups.setdefault(origin, []).append(name)
     return [f"{origin}: {', '.join(dict.fromkeys(names))}." for origin, names in groups.items()]

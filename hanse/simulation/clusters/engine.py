@@ -146,7 +146,7 @@ class Simulation:
         absent = [edge for edge in self._edges if not await lab_federation.has_agent(edge)]
         await lab_federation.renew([edge for edge in self._edges if edge not in absent])
         await lab_federation.join_all(absent)
-        self._view.start("each owner applies dataset and policy on the own cluster")
+        self._view.start("applying each owner's dataset and policy on their cluster")
         await asyncio.gather(
             *(lab_federation.apply(edge.name, objects.edge(edge)) for edge in self._plan.edges)
         )
@@ -244,7 +244,9 @@ def _exclusive_lab() -> Iterator[None]:
         try:
             fcntl.flock(handle, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError as error:
-            raise SimulationError("another simulation runs on clusters here; wait for its end") from error
+            raise SimulationError(
+                "another simulation is running on clusters here; wait for it to finish"
+            ) from error
         yield
 
 

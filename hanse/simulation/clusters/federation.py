@@ -87,7 +87,7 @@ class Federation:
         """
         if not edges:
             return
-        self._on_progress("restarting what runs with the new images")
+        self._on_progress("restarting the running components with the new images")
         hub = (labs.HUB, HUB_NAMESPACE, "deployment/hanse-coordinator")
         places = [hub, *((edge, EDGE_NAMESPACE, "deployment/hanse-agent") for edge in edges)]
         for cluster, namespace, deployment in places:

@@ -95,7 +95,9 @@ _MODELS, _INTERIM_MODELS = "models", ".interim"
 AGGREGATOR = "aggregator"
 """The name of the aggregator's process, also in drills. If an edge has this name, a drill means the edge."""
 
-NO_ISOLATION = "simulated gates filter and audit, but isolate nothing: the app runs with your rights"
+NO_ISOLATION = (
+    "simulated gates filter and audit replies, but do not isolate the app: it runs with your permissions"
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -555,7 +557,7 @@ class Simulation:
 
     async def _resume(self, coordinator: Child, state: Path, resumed: checkpoints.Checkpoint) -> None:
         """Resume the training once all its edges are back. It would continue without a slow one."""
-        self._view.start(f"resuming in round {resumed.round}")
+        self._view.resume()
         self._view.note(restarts.WHAT_RESUMES)
         absent = set(resumed.participants)
         try:
@@ -573,9 +575,7 @@ class Simulation:
                         return
         except TimeoutError:
             logs = self._options.results / outcomes.LOGS
-            raise SimulationFailed(
-                f"{sentences.listed(sorted(absent))} did not join again; see {logs}"
-            ) from None
+            raise SimulationFailed(f"{sentences.listed(sorted(absent))} did not rejoin; see {logs}") from None
 
     def _on_round(self, round_number: int) -> None:
         self._run_drills(round_number)
@@ -697,7 +697,7 @@ class Simulation:
         except OSError as error:
             note = (
                 f"no checkpoint for --resume could be saved in {checkpoint.directory.parent}: "
-                f"{error.strerror or error}; XDG_STATE_HOME names another place"
+                f"{error.strerror or error}; set XDG_STATE_HOME to use another directory"
             )
         with contextlib.suppress(*view.OUTPUT_LOST):
             self._view.note(note)

@@ -159,7 +159,7 @@ class Monitor:
         if end_early is None or not self._round:
             return outcome
         with contextlib.suppress(*view.OUTPUT_LOST):
-            self._view.note("storing the last model; press Ctrl-C to end without it")
+            self._view.note("storing the last model; press Ctrl-C to exit without it")
         with contextlib.suppress(TimeoutError, asyncio.CancelledError):
             async with asyncio.timeout(STORING_SECONDS):
                 async for status in end_early():

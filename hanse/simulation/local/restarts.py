@@ -15,7 +15,7 @@ from hanse.simulation.local import scenario
 
 WHAT_RESUMES = (
     "each ClientApp continues with its context.state, its files and the random generators of Python, numpy "
-    "and PyTorch; its other variables start again from its import, except the numbers and models of a script"
+    "and PyTorch; its other variables are reset by a new import, except the numbers and models of a script"
 )
 
 

@@ -99,7 +99,7 @@ export class ReviewView {
         el(
           "section",
           { class: "card", id: "terms" },
-          el("h2", {}, "What it asks for"),
+          el("h2", {}, "Requested training"),
           el(
             "dl",
             {},

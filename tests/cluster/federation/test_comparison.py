@@ -56,7 +56,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     assert f"5.000 7.000 – {third} alone – – – –" in page
     assert f"No model “{third} alone”. Its cluster takes no part. PolicyDenied" in page
     assert f"{third} has no figure for the models “{first} alone”, “{second} alone”. PolicyDenied" in page
-    assert f"“{second} alone” could be better without its gate: release.arrays leaves out" in page
+    assert f"“{second} alone” could be better without its gate: release.arrays omits" in page
     assert report(clusters, tmp_path / "again.html") == page
 
     clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE)

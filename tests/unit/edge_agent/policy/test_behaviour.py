@@ -124,7 +124,7 @@ def answer(rule: dict[str, Any], request: decision.Request, **known: Any) -> str
 
 def test_the_answer_compares_what_can_leave_with_the_data_set() -> None:
     request = request_of(ASSIGNMENT)
-    assert "at most 5.0 kB in this training. That is room for the whole dataset (3.9 kB)." in answer(
+    assert "at most 5.0 kB in this training. That is enough to hold the whole dataset (3.9 kB)." in answer(
         TUTORIAL, request, dataset_bytes=3935
     )
     assert "That is 1.0% of the whole dataset (500.0 kB)" in answer(TUTORIAL, request, dataset_bytes=500_000)
@@ -137,23 +137,23 @@ def test_the_answer_says_whether_rows_can_leave_and_what_the_owner_trusts() -> N
     keys = {gate_terms.KNOWN_MEMBERS: {name: "sha256:" + name * 64 for name in "ab"}}
     masked = request_of(dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"]), config_maps=keys)
     for text, beginning, trust in (
-        (answer({}, trainers.REQUEST), "Rows of persons can leave: ", "trust the app's code"),
-        (answer(TUTORIAL, trainers.REQUEST), "Rows of persons can leave if", "hide no rows"),
-        (answer({}, masked), "Rows of persons can leave if", "could invent the other edges"),
+        (answer({}, trainers.REQUEST), "Raw records can leave this edge, ", "trust the app's code"),
+        (answer(TUTORIAL, trainers.REQUEST), "Raw records can leave this edge if", "do not hide records"),
+        (answer({}, masked), "Raw records can leave this edge if", "could invent the other edges"),
         (
             answer({"privacy": {"secureAggregation": {}}}, masked),
-            "Rows of persons",
+            "Raw records",
             "2 or more edges that you know",
         ),
-        (answer({}, trainers.REQUEST, **private), "No row of a person can leave in", "does not signal"),
+        (answer({}, trainers.REQUEST, **private), "No raw records can leave in", "does not signal"),
         (
             answer(trainers.RULE, trainers.REQUEST, **private),
-            "No row of a person can leave, as long",
+            "No raw records can leave, as long",
             "cannot check",
         ),
     ):
         assert text.startswith(beginning) and trust in text
-        assert ("to another training" in text) == (beginning != "Rows of persons can leave: ")
+        assert ("to another training" in text) == (beginning != "Raw records can leave this edge, ")
 
 
 @pytest.mark.parametrize("noise", [None, "Shared"])

@@ -52,7 +52,7 @@ def test_a_failed_run_has_its_error_line_and_next_step_once(tmp_path: Path) -> N
 
 
 def test_a_run_that_completed_without_some_sites_has_a_next_step(tmp_path: Path) -> None:
-    assert "Correct the app or the data" in terminal(tmp_path, {"phase": "Completed", "clusters": FAILED})
+    assert "Fix the app or the data" in terminal(tmp_path, {"phase": "Completed", "clusters": FAILED})
 
 
 def test_an_error_that_later_rounds_did_not_have_is_reported_once(tmp_path: Path) -> None:

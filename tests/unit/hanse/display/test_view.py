@@ -40,10 +40,10 @@ def status(**changes: Any) -> dict[str, Any]:
     } | changes
 
 
-def lines(*statuses: dict[str, Any], starts_edges: bool = True) -> list[str]:
+def lines(*statuses: dict[str, Any], starts_edges: bool = True, is_verbose: bool = False) -> list[str]:
     """What `Lines` prints."""
     stream = io.StringIO()
-    display = view.Lines(Console(file=stream, width=200), starts_edges=starts_edges)
+    display = view.Lines(Console(file=stream, width=200), starts_edges=starts_edges, is_verbose=is_verbose)
     for current in statuses:
         display.status(read_status(current))
     display.close()
@@ -75,10 +75,96 @@ def test_lines_say_each_change_once() -> None:
     reported["clusters"] = [{"name": "a", "state": "Reported"}, status()["clusters"][1]]
 
     assert lines(status(), status(), reported) == [
-        "a: Training",
         "b: Refused NoPolicy: b has no EdgePolicy",
         "more",
+        "1 of 2 edges: Training",
         "round 1 of 3: accuracy=0.750 loss=0.800",
+    ]
+
+
+def at(states: str, phase: str = "Preparing", finished: int = 0) -> dict[str, Any]:
+    """A status in which the edges a, b and c have these states, after this many rounds."""
+    clusters = [{"name": name, "state": state} for name, state in zip("abc", states.split(), strict=True)]
+    metrics = [{"round": n, "phase": "Evaluate", "values": {"loss": "1"}} for n in range(1, finished + 1)]
+    current = {"current": min(finished + 1, 3), "total": 3} if phase != "Preparing" else {}
+    return {"phase": phase, "clusters": clusters, "metrics": metrics, "round": current}
+
+
+ROUTINE = (
+    at("Selected Selected Selected"),
+    at("Preparing Selected Preparing"),
+    at("Preparing Preparing Ready"),
+    at("Training Ready Reported", "Running"),
+    at("Training Training Training", "Running", 2),
+    at("Completed Completed Completed", "Completed", 3),
+)
+
+
+def test_a_step_of_all_edges_gets_one_line_and_their_end_follows_the_last_round() -> None:
+    assert lines(*ROUTINE) == [
+        "all 3 edges: Preparing",
+        "all 3 edges: Training",
+        *(f"round {number} of 3: loss=1.000" for number in (1, 2, 3)),
+        "all 3 edges: Completed",
+    ]
+
+
+def test_verbose_lines_show_each_step_of_each_edge() -> None:
+    printed = lines(*ROUTINE, is_verbose=True)
+
+    steps = ("Selected", "Preparing", "Training", "Completed")
+    assert {f"{name}: {step}" for name in "abc" for step in steps} <= set(printed)
+    assert printed[-4:] == ["round 3 of 3: loss=1.000", "a: Completed", "b: Completed", "c: Completed"]
+
+
+def test_an_edge_that_misses_a_round_gets_lines_of_its_own() -> None:
+    late = (at("Training Training Preparing", "Running", finished) for finished in (0, 1, 1))
+
+    assert lines(*late, at("Training Training Training", "Running", 1)) == [
+        "all 3 edges: Preparing",
+        "2 of 3 edges: Training",
+        "c: Preparing",
+        "round 1 of 3: loss=1.000",
+        "c: Training",
+    ]
+
+
+def test_a_long_start_shows_the_slow_edge() -> None:
+    stream = io.StringIO()
+    display = view.Lines(Console(file=stream, width=200))
+    display.status(read_status(at("Ready Selected Ready")))
+    display.waits(5, "")
+    assert stream.getvalue() == ""
+
+    display.waits(30, "")
+
+    assert stream.getvalue().splitlines()[:2] == ["2 of 3 edges: Training", "b: Selected"]
+
+
+def test_edges_that_fall_back_or_are_suspended_are_shown() -> None:
+    training = at("Training Training Training", "Running")
+    suspended = at("Selected Selected Selected", "Suspended")
+
+    assert lines(training, at("Training Preparing Training", "Running"))[1:] == ["b: Preparing"]
+    assert lines(suspended) == lines(training, suspended)[1:] == ["all 3 edges: Selected"]
+
+
+def test_a_resumed_run_shows_one_round_number_and_no_earlier_round() -> None:
+    replaying = {"type": "Running", "status": "True", "reason": "Resuming", "message": "Round 3: replaying."}
+    stream = io.StringIO()
+    display = view.Lines(Console(file=stream, width=200))
+    display.resume()
+    for current in (
+        at("Preparing Preparing Preparing"),
+        at("Preparing Ready Ready", "Running", 2) | {"conditions": [replaying]},
+        at("Training Ready Ready", "Running", 2),
+        at("Completed Completed Completed", "Completed", 3),
+    ):
+        display.status(read_status(current))
+
+    assert [line for line in stream.getvalue().splitlines() if not line.startswith("all 3 edges")] == [
+        "resuming in round 3",
+        "round 3 of 3: loss=1.000",
     ]
 
 
@@ -163,7 +249,7 @@ def test_a_metric_that_is_missing_in_each_round_gets_one_line() -> None:
     lacking = {"name": "a", "state": "Reported", "reason": "MetricMissing", "message": "no auc"}
 
     assert lines(*[training, training | {"clusters": [lacking]}] * 3) == [
-        "a: Training",
+        "1 edge: Training",
         "a: Training MetricMissing: no auc",
     ]
 
@@ -218,7 +304,7 @@ def test_an_edge_that_has_not_come_is_starting() -> None:
     assert "start the agent" not in stream.getvalue()
     exclusion = f"zurich: Excluded NotConnected: {AWAY}"
     assert lines(begins) == []
-    assert lines(begins, selected, begins) == ["zurich: Selected", exclusion]
+    assert lines(begins, selected, begins) == [exclusion]
     assert lines(begins, begins | {"phase": "Running"}) == [exclusion]
     assert lines(begins, starts_edges=False) == [exclusion]
 

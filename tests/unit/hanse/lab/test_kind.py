@@ -437,7 +437,7 @@ def test_down_says_what_it_removes(world: World, tmp_path: Path, monkeypatch: py
     Kind("try").up(PLAN, quiet)
     took_down = CliRunner().invoke(root.app, ["lab", "down", "--name", "try"])
     assert took_down.exit_code == 0, took_down.output
-    expected = "try: removing the clusters hub, edge-1, edge-2 with all that is stored in them"
+    expected = "try: removing the clusters hub, edge-1, edge-2 and everything stored in them"
     assert expected in " ".join(took_down.stderr.split())
     assert took_down.stdout == "lab try is gone\n"
 

@@ -7,7 +7,8 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from hanse.results import live_status
+from federation.api.training import read_status
+from hanse.results import live_status, outcomes
 from hanse.simulation import resuming, summary
 from hanse.simulation.local import checkpoints
 from tests.fakes.ended_runs import outcome
@@ -71,6 +72,21 @@ def test_metrics_of_the_training_rows_are_called_so(capsys: pytest.CaptureFixtur
     trained = {"round": 2, "phase": "Train", "values": {"loss": 0.75}}
     summary.show(Console(width=120), outcome(metrics=[trained]), HERE)
     assert "last round   loss 0.750  (in training)\n" in capsys.readouterr().out
+
+
+def test_paths_inside_the_working_directory_are_relative(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    status = read_status({"phase": "Completed", "clusters": [{"name": "kiel", "state": "Completed"}]})
+    ended = outcomes.outcome_of("lab/heart", status, [], {"total": 1.0})
+    ended.results = str(tmp_path / "hanse-runs" / "first")
+
+    summary.show(Console(), ended, checkpoints.Request(directory=str(tmp_path / "study")))
+
+    text = capsys.readouterr().out
+    assert " ui hanse-runs/first " in text and " simulate study --drill " in text
+    assert str(tmp_path) not in text
 
 
 def test_the_next_command_is_for_the_same_run(capsys: pytest.CaptureFixture[str]) -> None:

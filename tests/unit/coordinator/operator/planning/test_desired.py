@@ -254,8 +254,8 @@ QUORUM: dict[str, tuple[dict[str, Any], str]] = {
     ),
     "no dataset": (
         {"clusters": tuple(scene.cluster(name, offered={}) for name in "ab")},
-        "False NoSuchDataset: No cluster offers the dataset heart-disease; correct spec.dataset, or ask an "
-        "owner to declare an EdgeDataset of this name.",
+        "False NoSuchDataset: No cluster offers the dataset heart-disease; fix spec.dataset, or ask an owner "
+        "to declare an EdgeDataset of this name.",
     ),
     "some are disconnected": (
         {"clusters": (scene.cluster("a"), scene.cluster("b", connected=False))},

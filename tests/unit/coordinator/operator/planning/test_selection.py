@@ -70,7 +70,7 @@ CASES = {
         scene.cluster("zurich"),
         "Selected",
         "",
-        "The hub has asked its agent to take part.",
+        "The hub has asked its agent to participate.",
     ),
 }
 

@@ -256,7 +256,7 @@ def test_who_contributed_nothing_did_not_complete() -> None:
     assert [(entry["state"], entry.get("reason"), entry["message"]) for entry in entries] == [
         ("Failed", "UpdateRefused", "NotFinite: array w is nan."),
         ("Selected", None, "The training ended before a reply of this cluster counted."),
-        ("Completed", None, "It took part until the training ended."),
+        ("Completed", None, "It participated until the training ended."),
     ]
     assert entries[2]["lastUpdateAt"] == snapshot.timestamp(scene.NOW)
     keeping = [scene.cluster(name, keeps_results=frozenset({"heart-disease"})) for name in cluster_progress]

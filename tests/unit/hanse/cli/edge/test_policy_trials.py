@@ -46,7 +46,7 @@ def policy_test(tmp_path):
 
 
 def test_it_says_which_rule_applies_and_how_many_bytes_leave(policy_test):
-    assert "bytes per round have no limit" in policy_test([{"name": "any"}])
+    assert "no limit on the bytes per round" in policy_test([{"name": "any"}])
     text = policy_test([{"name": "any"}, FILTERED])
     assert "Allowed: rule filtered of EdgePolicy cardiology\nAlso selected by any." in text
     assert "248 bytes per round" in text
@@ -138,12 +138,14 @@ def test_it_warns_that_the_owners_columns_do_not_bind_another_app(policy_test, t
 def test_it_tells_what_leaves_with_masks_and_no_release(policy_test):
     text = policy_test([{"name": "all"}], "--set=spec.privacy.secureAggregation=Required")
     assert "Metrics of any name leave in each round, with 15 decimal places." in text
-    assert "Everything that the app sends leaves" not in text
+    assert "Everything that the app sends can leave" not in text
 
 
 def test_it_answers_the_owners_question_and_shows_what_an_approval_would_cover(policy_test):
     text = policy_test([FILTERED | {"approval": "Manual"}], "--set", "spec.purpose=Risk\u3164study")
-    assert "In short:\n  Rows of persons can leave if" in text and "for each of your 123 examples" in text
+    assert (
+        "In short:\n  Raw records can leave this edge if" in text and "for each of your 123 examples" in text
+    )
     assert "Purpose:    Risk\\u3164study\n" in text and "in the 50 replies" in text
 
 

@@ -238,7 +238,7 @@ def test_suspend_does_not_discard_the_rounds_of_a_confidential_training(
     result = hub.hanse("trainings", "suspend", "hospitals")
     stored = hub.get("FederatedTraining", "hospitals")
     assert stored is not None and stored["spec"].get("suspend", False) is is_suspended
-    assert is_suspended or "spec.stop" in result.stderr
+    assert is_suspended or "hanse trainings stop cardiology/hospitals" in result.stderr
 
 
 def test_a_deletion_says_what_it_deletes_and_asks(hub: ContextTerminal) -> None:
@@ -249,7 +249,7 @@ def test_a_deletion_says_what_it_deletes_and_asks(hub: ContextTerminal) -> None:
     hub.put(app, in_second_round("hospitals"), in_second_round("others"))
     unconfirmed = hub.hanse("trainings", "delete", "hospitals")
     assert unconfirmed.exit_code == 2
-    assert "training cardiology/hospitals (Running; its pods end" in unconfirmed.stderr
+    assert "training cardiology/hospitals (Running; its pods stop" in unconfirmed.stderr
     assert "configmap cardiology/hospitals-app, its packed app" in unconfirmed.stderr
     assert hub.get("FederatedTraining", "hospitals")
     assert hub.hanse("trainings", "delete", "others", "--yes").exit_code == 0
@@ -316,10 +316,10 @@ def test_one_command_packs_applies_and_watches(hub: ContextTerminal) -> None:
         ("simulate --num-supernodes 5", "no such option: --num-supernodes; did you mean --edges?"),
         ("simulate --lr=0.1", "write a setting of the app as --set spec.app.runConfig.lr=VALUE"),
         ("watch hospitals --context nowhere", "contexts has no nowhere; there is test"),
-        ("watch a/hospitals -n b", "a/hospitals: -n b names another namespace; leave one of the two out"),
+        ("watch a/hospitals -n b", "a/hospitals: -n b is a different namespace; omit one of the two"),
         ("trainings describe nothing", "there is no training cardiology/nothing"),
         ("trainings list --kubeconfig nowhere", "--kubeconfig nowhere: no such file"),
-        ("apply", "name one manifest, as in `hanse apply training.yaml`"),
+        ("apply", "specify one manifest, as in `hanse apply training.yaml`"),
         ("apply nowhere.yaml", "nowhere.yaml: no such file"),
         ("get pods", "no such command 'get'"),
     ],

@@ -91,7 +91,7 @@ STUDY = {"formula": "died ~ log(`body weight`) + C(arm, ref='a')", "family": "bi
 def test_a_templates_summary_is_short_and_says_what_a_hub_can_learn(tmp_path: Path) -> None:
     summary, details = answer_to(new_app(tmp_path, "study"), STUDY, OWNER)
     assert len(summary) <= 8
-    assert any("can compute single persons' values" in sentence for sentence in summary)
+    assert any("can compute individuals' values" in sentence for sentence in summary)
     assert any(sentence.startswith("The model main is died ~") for sentence in details)
 
 
@@ -110,8 +110,8 @@ def test_a_templates_summary_is_short_and_says_what_a_hub_can_learn(tmp_path: Pa
             "sklearn",
             {},
             OWNER,
-            "Persons are counted by your column patient, which must exist.",
-            "Your rule demands",
+            "People are counted by your column patient, which must exist.",
+            "Your rule requires",
         ),
         ("sklearn", {"label": "name"}, OWNER, "does not allow name, so this edge will refuse", "noise"),
         (
@@ -123,19 +123,19 @@ def test_a_templates_summary_is_short_and_says_what_a_hub_can_learn(tmp_path: Pa
         ),
         ("torch", {}, {}, "otherwise each row counts as a person", "sums over"),
         ("sklearn", {}, {"minimumPersons": "8"}, "with 8 rows can then count as 8, and their name", "5"),
-        ("sklearn", {}, OWNER, "text that fewer than 8 persons have", "their name can leave"),
+        ("sklearn", {}, OWNER, "string that fewer than 8 people share", "their name can leave"),
         ("images", {}, {}, "a folder with 5 images of one person is a class, and its name leaves", "gaps"),
         ("text", {"answer": "reply"}, {}, "A language model can repeat its training texts", "sends no name"),
         ("text", {"text": "name", "label": "y"}, OWNER, "does not allow name, so this edge", "without names"),
         ("images", {}, OWNER, "A count of predictions or of unused files can be small", "name leaves"),
-        ("torch", {}, {"minimumPersons": "1"}, "single persons can leave", "fewer than"),
+        ("torch", {}, {"minimumPersons": "1"}, "individuals can leave", "fewer than"),
         ("torch", {}, {"private": True}, "the check applies no limit", "fewer than"),
         ("torch", {}, {"minimumPersons": "ten"}, "nothing is promised", "fewer than"),
         ("torch", {}, None, "nothing is promised", "fewer than"),
         ("torch", '{"gaps": "1, 2 ... cut', {}, "nothing is promised", "fewer than"),
         ("study", STUDY, {"filtered": False}, "only the columns died, body weight, arm, ward.", "masks"),
-        ("study", STUDY, {"masked": True}, "adds even its smallest counts", "leaves out"),
-        ("study", STUDY | {"leave-out": "a"}, {"masked": True}, "The study leaves out a", "smallest counts"),
+        ("study", STUDY, {"masked": True}, "adds even its smallest counts", "excludes"),
+        ("study", STUDY | {"leave-out": "a"}, {"masked": True}, "The study excludes a", "smallest counts"),
         (
             "study",
             {"formula": "`a\u202e` ~ b", "family": "gaussian", "values": "a: 1=2"},
@@ -162,9 +162,9 @@ def test_the_review_begins_with_whom_the_owner_must_trust(tmp_path: Path, templa
     what, columns, guard, exact, attack, trust, remedy, *others = text.split(". ")
     assert what == f"This app's code is Hanse's template {template}, unchanged"
     assert columns.startswith("It uses only the columns")
-    assert "fewer than 5 persons" in guard and "by accident" in guard
+    assert "fewer than 5 people" in guard and "by accident" in guard
     assert exact == "It sends exact sums and models"
-    assert "can compute single persons' values from them, up to whole rows" in attack
+    assert "can compute individuals' values from them, up to whole rows" in attack
     assert "only for partners whom you would trust" in trust
     assert remedy.startswith("Only a private dataset")
     assert ("A study cannot use one" in others) == (template == "study")
@@ -201,7 +201,7 @@ def test_the_owners_list_binds_only_unchanged_templates(tmp_path: Path) -> None:
     assert review(files, {}, OWNER).count("Whoever chooses the settings") == 1
     assert "does not bind" not in review(files, {}, OWNER)
     assert "does not bind" in review(files | {"tabular/extra.py": b""}, {}, OWNER)
-    assert "10 or more persons in each bin" in review(
+    assert "10 or more people in each bin" in review(
         bundle.read(bundle.pack(comparison.DIRECTORY).data), {}, OWNER
     )
 
@@ -244,7 +244,7 @@ def test_the_templates_of_later_releases_get_the_same_promise(tmp_path: Path, co
         assert f"template {name}" in text and "unchanged" in text
         assert "changed code" not in text
         if name != "text":
-            assert ("can compute single persons' values" in text) == (name != "private-torch")
+            assert ("can compute individuals' values" in text) == (name != "private-torch")
     assert len(projects) == TEMPLATE_COUNTS[commit]
 
 
@@ -283,10 +283,10 @@ def test_the_review_says_that_names_leave_only_if_the_gate_lets_them(tmp_path: P
 
 def test_the_summary_says_whether_columns_of_names_are_used(tmp_path: Path) -> None:
     files = new_app(tmp_path, "sklearn")
-    assert "such as first_name, stay out" in " ".join(review_under({}, files, {}).answer().summary)
+    assert "such as first_name, are excluded" in " ".join(review_under({}, files, {}).answer().summary)
     taken_back = " ".join(review_under({}, files, {"categories": "first_name"}).answer().summary)
-    assert "it may use first_name" in taken_back and "stay out" not in taken_back
-    assert "stay out" not in review(files, {}, {}), "an agent of 0.6.0 sends them"
+    assert "it may use first_name" in taken_back and "are excluded" not in taken_back
+    assert "are excluded" not in review(files, {}, {}), "an agent of 0.6.0 sends them"
 
 
 def test_a_summary_begins_with_what_an_approval_cannot_lift(tmp_path: Path) -> None:
@@ -303,8 +303,8 @@ def test_the_review_of_trees_advises_no_release(tmp_path: Path) -> None:
 def test_in_short_says_who_asks_and_why_before_keys_are_exchanged(tmp_path: Path) -> None:
     asked = review_under(MASKS, new_app(tmp_path, "study"), STUDY, creator="ann", purpose="Risk\nApproved.")
     summary = " ".join(asked.answer().summary)
-    assert "ann of the team" in summary and "“Risk\\nApproved.”" in summary
-    assert "can compute single persons' values" in summary and "hanse gate trust" in summary
+    assert "ann, team" in summary and "“Risk\\nApproved.”" in summary
+    assert "can compute individuals' values" in summary and "hanse gate trust" in summary
     assert "adds even its smallest counts" in " ".join(asked.answer().details)
     assert len(whole_text(asked).split()) < 450
 
@@ -321,7 +321,7 @@ def test_in_short_says_who_asks_and_why_before_keys_are_exchanged(tmp_path: Path
 )
 def test_in_short_marks_personal_columns(tmp_path, template, run_config, columns, marked) -> None:
     summary = " ".join(answer_to(new_app(tmp_path, template), run_config, {"columns": columns}).summary)
-    assert f"Warning: it may use {marked}, where" in summary if marked else "Warning" not in summary
+    assert f"Warning: it may use {marked}, which" in summary if marked else "Warning" not in summary
 
 
 def test_in_short_marks_a_personal_column_of_the_apps_own_list(tmp_path: Path) -> None:

@@ -15,8 +15,8 @@ DIGEST = f"sha256:{'1' * 64}"
 EXAMPLES: list[tuple[dict[str, Any], str]] = [
     ({"effect": "Deny"}, "may not run at any time"),
     ({"effect": "Deny", "creators": ["ada"]}, "or is not stated"),
-    ({"serve": "Allow"}, "models may answer"),
-    ({"serve": "Deny"}, "models may not answer"),
+    ({"serve": "Allow"}, "models may be served"),
+    ({"serve": "Deny"}, "models may not be served"),
     ({"serve_tls": {"secretName": "ward"}}, "only over TLS, with the Secret ward"),
     ({"limits": {"replicas": 2}}, "at most 2 pods"),
     ({"trainings": [{"namespace": "a"}, {"name": "b", "hub": "c"}]}, "a or the training b on the hub c"),

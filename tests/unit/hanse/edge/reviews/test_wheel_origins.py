@@ -24,10 +24,10 @@ from tests.fakes import runtime, trainers, wheels
     [
         (None, "any", "Only the hub supplies these"),
         (None, "named", "Only the hub supplies these"),
-        (None, "none", "waits until packages.fromHub names them"),
+        (None, "none", "waits until packages.fromHub lists them"),
         ("Only", "any", "only from your mirror"),
         ("First", "none", "only from your mirror"),
-        ("First", "any", "if it lacks one, from the hub"),
+        ("First", "any", "from the hub if the mirror does not have them"),
     ],
 )
 def test_each_package_is_listed_under_its_origin(
