@@ -3,7 +3,8 @@
 1. Runs are ranked only within one partition of the data.
 2. A run is left out, with the reason, if it has no result or its key differs from that of the others.
 3. Runs that differ only in their seeds form a group. Groups are ranked by their mean, because the best single
-   run has had the most luck. A group that lacks a seed comes after the complete ones.
+   run has had the most luck. A group that lacks a seed comes after the complete ones. The folds of a
+   cross-validation count as seeds, because the best single fold has the easiest rows.
 """
 
 from __future__ import annotations
@@ -26,6 +27,8 @@ from hanse.session.session import Session
 PARTITION_SEED = f"{setting_paths.PARTITION}seed"
 
 _SEED = re.compile(r"(.*[-_.])?(seed|random[-_]state)", re.IGNORECASE)
+_FOLD = re.compile(r"(?!(.*[-_.])?(k|n|num)[-_]fold$)(.*[-_.])?fold([-_](id|idx|index))?", re.IGNORECASE)
+"""Such as `fold` and `cv-fold`, but not `k-fold`, which is the number of folds."""
 
 Settings = tuple[tuple[str, str], ...]
 """Names and values, as users write them."""
@@ -82,6 +85,7 @@ class Ranking:
 
     partitions: the groups of each, the best first.
     incomparable: by a run's name, why its result does not count. Failed and diverged runs are not listed.
+    repetition: what tells the runs of a group apart, for sentences: `seed`, `fold`, or `seed-fold pair`.
     """
 
     metric: str
@@ -89,6 +93,7 @@ class Ranking:
     is_maximised: bool
     partitions: Mapping[Settings, Sequence[Group]]
     incomparable: Mapping[str, str]
+    repetition: str = "seed"
 
     @property
     def groups(self) -> list[Group]:
@@ -163,7 +168,8 @@ def rank(records: Sequence[Record], metric: str = "", *, reverse: bool = False) 
     direction = selection.direction(records, metric) if metric else None
     is_maximised = (direction is not None and direction.is_maximised) != reverse
     names = _list_varying_settings(records)
-    seed_names = [name for name in names if is_seed(name)]
+    seed_names = [name for name in names if _SEED.fullmatch(name) or _FOLD.fullmatch(name)]
+    repetition = _name_repetition(seed_names)
     partition_names = [name for name in names if _chooses_data(name) and name not in seed_names]
     other_names = [name for name in names if name not in (*seed_names, *partition_names)]
     if any(name.startswith(setting_paths.PARTITION) for name in partition_names):
@@ -179,12 +185,12 @@ def rank(records: Sequence[Record], metric: str = "", *, reverse: bool = False) 
         counted = {run: value for run, value in values.items() if run not in incomparable}
         groups = _group_seeds(partition, members, counted, other_names, seed_names)
         repeats = counted.keys() - {run for group in groups for run in group.values}
-        incomparable |= dict.fromkeys(repeats, "a later run has the same settings and seed")
+        incomparable |= dict.fromkeys(repeats, f"a later run has the same settings and {repetition}")
         sign = -1 if is_maximised else 1
         partitions[partition] = sorted(
             groups, key=lambda group: (not group.is_complete, group.mean is None, sign * (group.mean or 0))
         )
-    return Ranking(metric, direction, is_maximised, partitions, incomparable)
+    return Ranking(metric, direction, is_maximised, partitions, incomparable, repetition)
 
 
 def choose_group(session: Session, ranking: Ranking) -> Group | None:
@@ -202,7 +208,8 @@ def choose_group(session: Session, ranking: Ranking) -> Group | None:
                 "others have other data; choose those with runs(where=...)"
             )
         if not best.is_complete:
-            session.note(f"the best settings have a result for only {len(best.values)} of {best.seeds} seeds")
+            count = f"{len(best.values)} of {best.seeds} {ranking.repetition}s"
+            session.note(f"the best settings have a result for only {count}")
         return best
     return None
 
@@ -231,8 +238,10 @@ def note_left_out(session: Session, ranking: Ranking) -> None:
         session.note(tables.plain(sentence))
 
 
-def is_seed(setting: str) -> bool:
-    return _SEED.fullmatch(setting) is not None
+def _name_repetition(seed_names: Sequence[str]) -> str:
+    if not any(map(_FOLD.fullmatch, seed_names)):
+        return "seed"
+    return "seed-fold pair" if any(map(_SEED.fullmatch, seed_names)) else "fold"
 
 
 def format_settings(settings: Settings) -> str:

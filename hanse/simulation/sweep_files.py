@@ -45,7 +45,11 @@ def describe_table(ranking: rankings.Ranking) -> str:
     phases = sorted({_PHASES.get(record.phase, record.phase) for record in runs})
     rounds = sorted(set(map(_describe_round, runs)))
     source = f" from {' or '.join(phases)} in {' or '.join(rounds)}" if runs else ""
-    cell = "mean ± standard deviation (number of seeds)" if ranking.has_seeds else "one run each"
+    cell = (
+        f"mean ± standard deviation (number of {ranking.repetition}s)"
+        if ranking.has_seeds
+        else "one run each"
+    )
     return f"{ranking.metric}{source}: {cell}"
 
 

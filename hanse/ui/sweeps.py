@@ -44,6 +44,7 @@ def _describe_sweep(tag: str, records: Sequence[Record]) -> dict[str, Any]:
         "tag": tag,
         "metric": ranking.metric,
         "hasSeeds": ranking.has_seeds,
+        "repetition": ranking.repetition,
         "partitions": len(ranking.partitions),
         "groups": groups,
         "incomparable": dict(ranking.incomparable),

@@ -83,10 +83,13 @@ def _describe_best(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
         elif len(ranking.partitions[group.partition]) > 1:
             method = rankings.format_settings(group.settings)
             if any(rival.values and not rival.is_complete for rival in ranking.partitions[group.partition]):
-                place += ", among the settings for which each seed counts"
-            yield "best", f"{method} has the {extreme} mean of {ranking.metric} over the seeds{place}"
+                place += f", among the settings for which each {ranking.repetition} counts"
+            yield (
+                "best",
+                f"{method} has the {extreme} mean of {ranking.metric} over the {ranking.repetition}s{place}",
+            )
         else:
-            yield "best", f"none, because the runs{place} differ only in their seeds"
+            yield "best", f"none, because the runs{place} differ only in their {ranking.repetition}s"
     yield "direction", ranking.direction.sentence()
     if not ranking.direction.is_known:
         yield "if not", _other_order(sweep, ranking.metric)

@@ -60,7 +60,7 @@ export class SweepPage {
         canCompare && el("p", {}, el("a", { href: link("compare", runs) }, "Show the runs side by side")),
       ),
       ...panels.map(({ title }, index) => el("section", { class: "card" }, el("h2", {}, title ? `${metric} with ${title}` : metric), el("div", { id: `panel-${index}`, "data-keep": true }))),
-      el("p", { class: "note", id: "keys", hidden: !panels.length }, "A band is the mean ± standard deviation over the seeds. Keys: ← → move, + − zoom, 0 shows all rounds."),
+      el("p", { class: "note", id: "keys", hidden: !panels.length }, "A band is the mean ± standard deviation over the seeds or folds. Keys: ← → move, + − zoom, 0 shows all rounds."),
     );
     panels.forEach((_, index) => {
       const [frame, chart] = [this.place.querySelector(`#panel-${index}`), this.chart(index)];

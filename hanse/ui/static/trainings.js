@@ -105,9 +105,9 @@ export class TrainingsPage {
     return el("tr", { class: "sweep", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, tag, el("span", { class: "note" }, facts.filter(Boolean).join(" · ")), compare));
   }
 
-  /** The row above the runs that differ only in their seeds. */
-  groupRow({ metric }, group) {
-    const seeds = `${group.counted < group.seeds ? `${group.counted} of ` : ""}${words.count(group.seeds, "seed")}`;
+  /** The row above the runs that differ only in their seeds or folds. */
+  groupRow({ metric, repetition }, group) {
+    const seeds = `${group.counted < group.seeds ? `${group.counted} of ` : ""}${words.count(group.seeds, repetition)}`;
     const result = el("span", { class: "mean" }, group.counted ? `${metric} ${formatMean(group)} · ${seeds}` : seeds);
     return el("tr", { class: "seeds", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, group.title, result, group.isBest && bestFlag()));
   }
