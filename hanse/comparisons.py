@@ -28,7 +28,7 @@ from hanse.api_server import kube_api
 from hanse.apps import packing
 from hanse.display import failure_report
 from hanse.hub import applying, downloads, selectors, submission, trainings
-from hanse.results import earlier_runs
+from hanse.results import column_orders, earlier_runs
 from hanse.session.errors import Error, Failed, Refused
 from hanse.session.session import Session
 from hanse.simulation import examples, local_run
@@ -203,6 +203,7 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
     answers = comparison.read_answers(run.document)
     named = comparison.read_bins(json.dumps(run.document.get("bins") or {}))
     answered = {answer.name for answer in answers}
+    columns = {answer.name: list(answer.columns) for answer in answers}
     absent = [
         {
             "name": cluster.name,
@@ -235,7 +236,11 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
         + absent,
         "notCompared": comparison.not_compared(answers, named),
         "differences": [
-            {"clusters": [pair.one, pair.other], **_difference_document(pair.difference)}
+            {
+                "clusters": [pair.one, pair.other],
+                **_difference_document(pair.difference),
+                "reorderedColumns": column_orders.find_moved(columns[pair.one], columns[pair.other]),
+            }
             for pair in comparison.pairs(answers)
         ],
         "sinceLastTime": [

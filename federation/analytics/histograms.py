@@ -116,7 +116,10 @@ def count(
             file_persons = {(path, row) for row in range(min(counted_rows, limits.minimum_persons))}
         rows, persons = rows + counted_rows, persons | file_persons
         is_named = len(file_persons) >= limits.minimum_persons
-        files.left_out[path] = "; ".join(row_reader.left_out(layout, totals, names_sheet=is_named))
+        remarks = [*row_reader.left_out(layout, totals, names_sheet=is_named)]
+        if names[path] != header:
+            remarks.append("its columns are in a different order from the first file's")
+        files.left_out[path] = "; ".join(remarks)
         if is_named:
             files.named.add(path)
     if len(persons) < limits.minimum_persons:

@@ -14,6 +14,7 @@ from federation.models import data_use
 from hanse import comparisons
 from hanse.cli.common import options, output, times
 from hanse.display import tables
+from hanse.results import column_orders
 
 _PAIRS: Final = 10
 """How many pairs of clusters are shown without `-o wide`."""
@@ -101,12 +102,17 @@ def lines(result: Mapping[str, Any], *, wide: bool) -> list[str]:
         pairs = result["differences"] if wide else result["differences"][:_PAIRS]
         heads = ("CLUSTERS", "STABILITY-INDEX", "VERDICT", "MOST-IN")
         table = [
-            (", ".join(pair["clusters"]), f"{pair['stabilityIndex']:.2f}", pair["verdict"], pair["column"])
+            (", ".join(pair["clusters"]), f"{pair['stabilityIndex']:.2f}", _verdict(pair), pair["column"])
             for pair in pairs
         ]
         blocks += ["", tables.table(heads, table)]
         if len(pairs) < len(result["differences"]):
             blocks.append(f"({len(result['differences']) - len(pairs)} more pairs with -o wide)")
+    if orders := column_orders.describe({cluster["name"]: list(cluster["columns"]) for cluster in clusters}):
+        blocks += [
+            "",
+            *(f"{'' if number else 'order':<10}{tables.plain(text)}" for number, text in enumerate(orders)),
+        ]
     columns = list(dict.fromkeys(column for cluster in clusters for column in cluster["columns"]))
     if columns:
         by_cluster = ("COLUMN", *(f"MISSING-{cluster['name'].upper()}" for cluster in clusters))
@@ -133,6 +139,10 @@ def lines(result: Mapping[str, Any], *, wide: bool) -> list[str]:
         ]
         blocks += ["", tables.table(("COLUMN", "CLUSTER", "HISTOGRAM"), histograms)]
     return blocks
+
+
+def _verdict(pair: Mapping[str, Any]) -> str:
+    return f"{pair['verdict']} (other column order)" if pair["reorderedColumns"] else str(pair["verdict"])
 
 
 def _left_out(result: Mapping[str, Any]) -> list[str]:
