@@ -71,6 +71,7 @@ class ResultKeeper:
             *self._progress.unchecked,
             *self._describe_masks(finished),
             *self._progress.recorder.about_gates,
+            *self._progress.recorder.about_unchanged_replies,
             *data_changes.describe(self._progress.recorder.data_changes),
         ]
         return finished.with_sentences(*notes)

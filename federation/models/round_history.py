@@ -49,6 +49,7 @@ class Reply:
     filters: those that the reply passed at its edge's gate, by the edge's word.
     notices: what those filters did to it, as words of `api.release.Notice`.
     data_revision: how often the cluster's data had changed during the training, by the edge's word.
+    is_unchanged: all its arrays are ones that the cluster was sent. See `unchanged_replies`.
     """
 
     outcome: str = ""
@@ -67,6 +68,7 @@ class Reply:
     filters: tuple[str, ...] = ()
     notices: tuple[str, ...] = ()
     data_revision: int = 0
+    is_unchanged: bool = False
 
 
 @dataclasses.dataclass(frozen=True)
@@ -206,6 +208,7 @@ _REPLY_KEYS: Final = {
     "filters": "filters",
     "notices": "notices",
     "data_revision": "dataRevision",
+    "is_unchanged": "unchanged",
 }
 
 _NO_REPLY: Final = Reply()
@@ -296,6 +299,7 @@ def _reply(document: Mapping[str, Any]) -> Reply:
         notices=tuple(map(str, document.get("notices", ()))),
         data_revision=int(document.get("dataRevision", 0)),
         lists=_lists(document.get("lists", {})),
+        is_unchanged=document.get("unchanged") is True,
     )
 
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import collections
+import functools
 from collections.abc import Iterator
 from typing import Final
 
 from federation.api import sentences
 from federation.apps import bundle
-from federation.models import data_changes, data_use, round_history
+from federation.models import data_changes, data_use, round_history, unchanged_replies
 from federation.models.runs import Record
 from hanse.display.model_matrix import Matrix
 
@@ -22,6 +23,8 @@ def list_cautions(matrix: Matrix) -> Iterator[str]:
     """Yield whole sentences. They quote no message of an edge, which may quote data."""
     run = matrix.run
     yield from _absences(run)
+    streaks = functools.reduce(unchanged_replies.extend, run.history, dict[str, unchanged_replies.Streak]())
+    yield from (text.removeprefix("Warning: ") for text in unchanged_replies.describe(streaks))
     yield from _protection(run)
     yield from data_changes.describe(run.card.get("data_changes") or ())
     yield from data_use.of_card(run.card).warnings

@@ -24,7 +24,7 @@ from coordinator.aggregator.journal import database, disk_space, entries
 from coordinator.aggregator.packages import sending
 from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.rounds import events
-from coordinator.aggregator.updates import checks, drift, incoming, verification
+from coordinator.aggregator.updates import checks, drift, echoes, incoming, verification
 from federation.api import older_wording, reasons
 from federation.flower import host
 from federation.flower import messages as flower_messages
@@ -470,6 +470,8 @@ class Exchange(pb_grpc.ExchangeServicer):
                 # A confidential aggregator records no drift. The hub could add clusters with known updates,
                 # and learn about the others from the angles to these.
                 compares = self._progress.recorder.compares and self._guest is None
+                # Nor does it record whether an update is zero.
+                transfer.is_echo = self._guest is None and echoes.is_echo(sent.header, header)
                 if compares and isinstance(verdict, events.Accepted):
                     transfer.read_sketch = functools.partial(drift.read_sketch, sent, header, reply)
                     if sum(len(source) for source in sent.arrays.values()) > HELD_MODEL_BYTES:

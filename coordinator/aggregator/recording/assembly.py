@@ -38,6 +38,7 @@ class Transfer:
 
     began_at, ended_at: when its first and its last byte arrived.
     read_sketch: reads the sketch of the update, for its drift. The recorder calls it beside the next round.
+    is_echo: see `updates.echoes`.
     """
 
     header: pb.MessageHeader
@@ -46,6 +47,7 @@ class Transfer:
     checks_seconds: float = 0.0
     read_sketch: Callable[[], drift.Sums | None] | None = None
     sketch: drift.Sums | None = None
+    is_echo: bool = False
 
     def finish(self) -> None:
         """Read the sketch, unless the update is gone, and release the update."""
@@ -268,6 +270,8 @@ class Assembler:
         if answer is not None:
             reply.update(seconds=_between(reply.sent_at, at if transfer is None else transfer.ended_at))
         if transfer is not None:
+            is_first = reply.record.upload_seconds is None  # a phase can have several replies
+            reply.update(is_unchanged=transfer.is_echo and (is_first or reply.record.is_unchanged))
             reply.add(
                 upload_seconds=transfer.ended_at - transfer.began_at, checks_seconds=transfer.checks_seconds
             )

@@ -20,7 +20,7 @@ from flwr.app import Message
 from coordinator.aggregator.recording import assembly, round_metrics, rounds_file
 from coordinator.aggregator.rounds import instructions
 from federation.api import release_words
-from federation.models import app_metrics, cards, data_changes, metric_noise, round_history
+from federation.models import app_metrics, cards, data_changes, metric_noise, round_history, unchanged_replies
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -113,6 +113,11 @@ class Recorder:
     def about_gates(self) -> list[str]:
         """What the edges' gates did to the recorded rounds, as sentences."""
         return [] if self.file is None else release_words.about_notices(self.file.notices)
+
+    @property
+    def about_unchanged_replies(self) -> list[str]:
+        """A warning if clusters keep returning the arrays that they were sent."""
+        return [] if self.file is None else unchanged_replies.describe(self.file.unchanged)
 
     @property
     def gate_notices(self) -> dict[str, list[str]]:

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from federation.models import data_changes, metric_noise, round_history
+from federation.models import data_changes, metric_noise, round_history, unchanged_replies
 
 DETAILS_BYTES: Final = 64 * 1024 * 1024
 """Up to this size of the file, records have the details of each cluster. 10,000 rounds of 20 clusters need
@@ -23,6 +23,8 @@ PACKED_RECORD_BYTES: Final = 900_000
 
 PART_BYTES: Final = 1024 * 1024
 """How much is read at once, and sent in one message. A longer record is sent alone."""
+
+_NOTED_KEYS: Final = (b',"notices":[', b',"dataRevision":', b',"intervals":{', b',"unchanged":true')
 
 
 class RoundsFile:
@@ -43,13 +45,14 @@ class RoundsFile:
         self.data_changes: tuple[data_changes.Change, ...] = ()
         self.intervals: Mapping[int, Mapping[str, metric_noise.Limits]] = {}
         """Those of the clusters' evaluations, by round."""
+        self.unchanged: Mapping[str, unchanged_replies.Streak] = {}
         last = last_incomplete = b""
         for end, line in self._lines(0, os.fstat(self._file).st_size):
             if line.startswith(b'{"round":') and line.endswith(b"}"):
                 self.size, last = end, line
                 if b',"leftOut":"' in line:
                     last_incomplete = line
-                if b',"notices":[' in line or b',"dataRevision":' in line or b',"intervals":{' in line:
+                if self.unchanged or any(key in line for key in _NOTED_KEYS):  # any round can end a streak
                     with contextlib.suppress(ValueError):
                         self._note(round_history.from_line(line.decode()))
         with contextlib.suppress(ValueError):
@@ -76,6 +79,7 @@ class RoundsFile:
     def _note(self, record: round_history.Round) -> None:
         self.notices |= round_history.notices_of(record)
         self.data_changes = data_changes.extend(self.data_changes, record)
+        self.unchanged = unchanged_replies.extend(self.unchanged, record)
         intervals = {number: limits for number, limits in self.intervals.items() if number < record.round}
         if (evaluation := record.phases.get("Evaluate")) is not None and evaluation.intervals:
             intervals[record.round] = evaluation.intervals
