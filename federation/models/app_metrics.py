@@ -31,6 +31,12 @@ SQUARES, CUBES = "hanse.squares.", "hanse.cubes."
 """Before `accuracy`, `mae` or `mse`. Each row has a value of that metric. Subtract their mean, add the rows
 of each person, and sum that power over the persons.
 """
+BLOCKS: Final = "hanse.blocks"
+"""If an evaluation has this number, its SQUARES and CUBES are over so many blocks of time, not persons."""
+BY_TIME: Final = "hanse.by-time"
+"""1 in the hub's metrics if the latest rows are held out. A gate may withhold an edge's BLOCKS."""
+THRESHOLD: Final = "hanse.threshold"
+"""In the hub's metrics: the probability from which the positive class is predicted, unless that is 0.5."""
 PAIRED: Final = "paired."
 """After SQUARES or CUBES: the same sum of a reference model's value for each row, less this model's."""
 BASELINE: Final = "hanse.baseline."

@@ -9,6 +9,10 @@ person and for skewed errors, and they pair two models row by row.
     rmse, mse       Hall's, from 100 persons on                none
     a difference    paired: Agresti and Min's, or Hall's       Newcombe's, which is wider than necessary
 
+If the latest rows are held out, the sums are over blocks of time, because neighboring rows have similar
+errors. The interval is then Student's t of the blocks, or Wilson's for the effective rows. Clusters may share
+their weather or their shifts, so their standard errors are added as if their errors rose and fell together.
+
 With fewer persons or rows, errors with a long tail make an interval miss the truth too often. An interval
 covers the chance in the choice of the evaluation rows, and not that in the training.
 
@@ -29,11 +33,14 @@ from federation.models import app_metrics
 
 LEAST_PERSONS: Final = {"mae": 50, "mse": 100}
 LEAST_ROWS_OF_UNKNOWN_SKEW: Final = 500
+LEAST_BLOCKS: Final = 5
+"""At each cluster."""
 
 WILSON: Final = "Wilson's score interval"
 WILSON_BY_PERSON: Final = "Wilson's score interval, widened for several rows of a person"
 HALL: Final = "Hall's t interval for skewed errors"
 STUDENT: Final = "Student's t interval of the absolute errors"
+BY_BLOCK: Final = "from blocks of time"
 PAIRED: Final = "from the two models' results for each row"
 UNPAIRED: Final = (
     "by Newcombe's method, which is wider than necessary, because the app does not pair the rows"
@@ -110,6 +117,8 @@ def estimate(metric: str, samples: Sequence[Sample]) -> Estimate | None:
     value = math.sqrt(mean) if kind == "rmse" else mean
     if not all(sample.is_counted for sample in samples) or value < 0:
         return Estimate(value)
+    if _are_by_time(samples):
+        return _estimate_by_block(kind, value, _with_blocks(samples, mean, _summed(kind)))
     sums = _with_sums(samples, means, _summed(kind))
     if kind in ("accuracy", "acc") and value <= 1:
         if sums is None or sums.persons == rows:
@@ -153,21 +162,27 @@ def paired_difference(metric: str, reference: Sequence[Sample], samples: Sequenc
         (_means(model_samples, metric) for model_samples in (reference, samples)),
     )
     differences = [ours - theirs for ours, theirs in zip(first, second, strict=True)]
-    sums = _with_sums(samples, differences, app_metrics.PAIRED + _summed(kind))
+    name, is_by_time = app_metrics.PAIRED + _summed(kind), _are_by_time(samples)
+    if is_by_time:
+        sums = _with_blocks(samples, _average(samples, differences), name)
+    else:
+        sums = _with_sums(samples, differences, name)
     if sums is None or not all(sample.is_counted for sample in samples):
         return None
+    method = f"{PAIRED}, added up by block of time" if is_by_time else PAIRED
     if kind in ("accuracy", "acc"):  # as if half a person were right with each model alone
-        size = sums.pairs / sums.rows
+        size = 1 if is_by_time else sums.pairs / sums.rows
         rows = sums.rows + 2 * size
         centre = sums.value * sums.rows / rows
-        margin = _student(sums.persons - 1) * math.sqrt(sums.squares + size**2) / rows
-        return Estimate(sums.value, (max(centre - margin, -1), min(centre + margin, 1)), PAIRED)
+        squares = sums.variance * sums.rows**2 if is_by_time else sums.squares
+        margin = _student(sums.persons - 1) * math.sqrt(squares + size**2) / rows
+        return Estimate(sums.value, (max(centre - margin, -1), min(centre + margin, 1)), method)
     roots = sum(_average(samples, means) ** 0.5 for means in (first, second)) if kind == "rmse" else 1
     value = sums.value / (roots or 1)
-    if (limits := _hall(sums, _summed(kind))) is None:
+    if (limits := _student_limits(sums) if is_by_time else _hall(sums, _summed(kind))) is None:
         return Estimate(value)
     floor = 1e-6 * _average(samples, first) / (roots or 1)  # rounding alone makes no model better
-    return Estimate(value, (limits[0] / (roots or 1) - floor, limits[1] / (roots or 1) + floor), PAIRED)
+    return Estimate(value, (limits[0] / (roots or 1) - floor, limits[1] / (roots or 1) + floor), method)
 
 
 def _kind(metric: str) -> str:
@@ -202,6 +217,40 @@ def _with_sums(samples: Sequence[Sample], means: Sequence[float], name: str) -> 
     if not (math.isfinite(squares + cubes) and persons >= 2 and pairs > 0 and squares >= 0):
         return None
     return _Mean(mean, sum(sample.rows for sample in samples), int(persons), pairs, squares, cubes)
+
+
+def _are_by_time(samples: Sequence[Sample]) -> bool:
+    return any(app_metrics.BLOCKS in sample.metrics for sample in samples)
+
+
+def _with_blocks(samples: Sequence[Sample], mean: float, name: str) -> _Mean | None:
+    """Return the mean with the blocks of the cluster that has the fewest in place of persons."""
+    deviation, fewest_blocks = 0.0, math.inf
+    for sample in samples:
+        blocks = sample.metrics.get(app_metrics.BLOCKS, 0)
+        squares = sample.metrics.get(app_metrics.SQUARES + name, math.nan)
+        if not (LEAST_BLOCKS <= blocks <= sample.rows and 0 <= squares < math.inf):
+            return None
+        deviation += math.sqrt(squares * blocks / (blocks - 1))
+        fewest_blocks = min(fewest_blocks, blocks)
+    rows, count = sum(sample.rows for sample in samples), int(fewest_blocks)
+    return _Mean(mean, rows, count, rows**2 / count, deviation * deviation * (count - 1) / count, cubes=0.0)
+
+
+def _estimate_by_block(kind: str, value: float, sums: _Mean | None) -> Estimate:
+    if sums is None or not kind:
+        return Estimate(value)
+    if kind in ("accuracy", "acc"):
+        return (
+            Estimate(value, wilson(value, _effective_rows(sums)), BY_BLOCK) if value <= 1 else Estimate(value)
+        )
+    low, high = (max(limit, 0) ** (0.5 if kind == "rmse" else 1) for limit in _student_limits(sums))
+    return Estimate(value, (low, high), BY_BLOCK)
+
+
+def _student_limits(mean: _Mean) -> tuple[float, float]:
+    margin = _student(mean.persons - 1) * math.sqrt(mean.variance)
+    return mean.value - margin, mean.value + margin
 
 
 def _effective_rows(share: _Mean) -> float:

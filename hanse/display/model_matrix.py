@@ -101,6 +101,12 @@ class Matrix:
     def federated(self) -> EvaluatedModel:
         return EvaluatedModel(self.run.evaluations, overall=overall_of(self.run))
 
+    @functools.cached_property
+    def is_by_time(self) -> bool:
+        """Whether the latest rows were held out, which are not independent."""
+        joint = self.run.kept_phases.get("Evaluate", round_history.Phase()).metrics
+        return app_metrics.BY_TIME in joint or app_metrics.BLOCKS in self.metrics
+
     @property
     def models(self) -> list[EvaluatedModel]:
         """Those that a cluster has evaluated."""
@@ -214,7 +220,14 @@ class Matrix:
                 yield f"The local-only baseline of {name} never predicts {classes(unknown)}, {place}."
 
     def _samples(self, model: EvaluatedModel, clusters: Sequence[str]) -> list[intervals.Sample]:
-        return [self._sample(name, model.evaluations[name]) for name in clusters]
+        samples = [self._sample(name, model.evaluations[name]) for name in clusters]
+        if not self.is_by_time:
+            return samples
+        # If a gate withholds the blocks, there must be no interval instead of one from single rows.
+        return [
+            dataclasses.replace(sample, metrics={app_metrics.BLOCKS: 0, **sample.metrics})
+            for sample in samples
+        ]
 
     def _sample(self, cluster: str, reply: round_history.Reply) -> intervals.Sample:
         """A gate that filters reports the declared size of the dataset in each reply, also in those of the

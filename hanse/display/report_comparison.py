@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator, Sequence
 from typing import Final
 from xml.etree import ElementTree as ET
 
 from federation.api import release_words, sentences
+from federation.models import app_metrics
 from hanse.display import intervals, report_cautions, report_sentence
 from hanse.display.html_elements import Content, element, table_of
 from hanse.display.model_matrix import EvaluatedModel, Gain, Matrix, Verdict
@@ -107,6 +109,8 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         f"{' and '.join(map(str, intervals.LEAST_PERSONS.values()))} persons on, if the app reports their "
         "sums."
     )
+    if matrix.is_by_time:
+        none = _describe_blocks(matrix)
     uncounted = [name for name in matrix.run.evaluations if matrix.rows([name]) is None]
     yield element("p", f"{about} {none}" if methods else none, look="note")
     if uncounted:
@@ -117,6 +121,31 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
             "evaluates on the rows that it trains on. The latter would favour the local-only baselines."
         )
         yield element("p", text, look="note")
+
+
+def _describe_blocks(matrix: Matrix) -> str:
+    """Return what the intervals of the latest rows assume, and why some clusters have none."""
+    text = (
+        "The latest rows are held out, and neighboring rows have similar errors, so intervals for accuracy, "
+        "mae and rmse compare blocks of time instead of rows. They do not cover a change that is slower than "
+        "a block, such as another season."
+    )
+    evaluations = matrix.run.evaluations
+    silent = [name for name, reply in evaluations.items() if app_metrics.BLOCKS not in reply.metrics]
+    short = [
+        name
+        for name, reply in evaluations.items()
+        if reply.metrics.get(app_metrics.BLOCKS, math.inf) < intervals.LEAST_BLOCKS
+    ]
+    causes = (
+        (short, f"too few rows, times or people are held out there for {intervals.LEAST_BLOCKS} blocks"),
+        (silent, "the owner's egress policy withholds the sums of the blocks"),
+    )
+    for names, cause in causes:
+        if names:
+            listed = sentences.listed(sorted(names))
+            text += f" No figure that includes {listed} has an interval, because {cause}."
+    return text
 
 
 def _named_models(matrix: Matrix) -> dict[str, EvaluatedModel]:

@@ -23,6 +23,7 @@ from hanse.display import (
     app_files,
     class_metrics,
     curve,
+    detections,
     intervals,
     model_matrix,
     report_comparison,
@@ -112,6 +113,10 @@ def _result(matrix: model_matrix.Matrix) -> _Section:
                 for metric in _metric_names(run, metrics)
             )
             yield element("div", *tiles, look="tiles")
+    if counted := detections.count(run.kept_phases):
+        yield element(
+            "p", f"The model finds {counted.describe_hits()}. For comparison, {counted.describe_constant()}."
+        )
     predicts = run.card and not data_use.of_card(run.card).summary
     if predicts and not run.kept_phases.keys() & {"Evaluate", "ServerEvaluate"}:
         yield element("p", "The app has not evaluated this model.", look="warning")
@@ -122,7 +127,7 @@ def _scores(matrix: model_matrix.Matrix) -> _Section:
     if (scores := report_scores.Scores.of(phase)) is None:
         return
     replies = [reply.metrics for reply in matrix.run.evaluations.values()]
-    are_independent = all(
+    are_independent = not matrix.is_by_time and all(
         reply_metrics.get(app_metrics.PERSONS) == reply_metrics.get(app_metrics.ROWS)
         for reply_metrics in replies
     )
@@ -133,18 +138,40 @@ def _scores(matrix: model_matrix.Matrix) -> _Section:
         limits = scores.auc_limits if name == "auc" else intervals.wilson(min(max(value, 0), 1), counts[name])
         text = report_sentence.interval(intervals.Estimate(value, limits if are_independent else None))
         tiles.append(element("p", name, element("b", sentences.number(value)), element("small", text)))
+    precision = sentences.number(detections.compute_average_precision(scores))
+    tiles.append(element("p", "average precision", element("b", precision), element("small", "approximate")))
     yield element("div", *tiles, look="tiles")
+    threshold = phase.metrics.get(app_metrics.THRESHOLD, 0.5)
     pictures = report_scores.pictures(scores, has_intervals=are_independent).items()
     yield element("div", *(_figure(name, _image(png, name)) for name, png in pictures), look="figures")
     text = (
         f"The class that is looked for is {scores.positive}. Sensitivity is the share of its "
-        f"{counts['sensitivity']:,.0f} rows that the model finds, at a probability of 0.5. Specificity is "
-        f"the share of the other {counts['specificity']:,.0f} that it leaves. A well calibrated model "
-        "follows the dotted line. The curves come from the clusters' summed histograms. "
+        f"{counts['sensitivity']:,.0f} rows that the model finds, at a probability of {threshold:g}. "
+        f"Specificity is the share of the other {counts['specificity']:,.0f} that it leaves. A well "
+        "calibrated model follows the dotted line. The curves come from the clusters' summed histograms. "
     )
     method = "Small figures and bars are 95 % intervals (DeLong's for auc, otherwise Wilson's)."
     without = "They allow no intervals if a person has several rows."
+    if matrix.is_by_time:
+        without = "They allow no intervals, because readings that follow each other are not independent."
     yield element("p", text + (method if are_independent else without), look="note")
+    yield from _operating_points(matrix.run, scores)
+
+
+def _operating_points(run: Record, scores: report_scores.Scores) -> _Section:
+    rows: list[list[Content]] = [
+        [
+            f"{point.threshold:g}",
+            f"{point.hits:,} of {scores.positives.sum():,.0f}",
+            f"{point.false_alarms:,}",
+            sentences.number(point.hits / (point.hits + point.false_alarms or 1)),
+        ]
+        for point in detections.list_points(scores)
+    ]
+    table = table_of(["threshold", "finds", "false alarms", "precision"], rows)
+    yield element("div", _figure(f"Other thresholds for the class {scores.positive}", table), look="figures")
+    has_setting = detections.has_threshold_setting(run.run_config)
+    yield element("p", detections.describe_limits(has_setting=has_setting), look="note")
 
 
 def _exhibit(run: Record, exhibit: data_use.Exhibit) -> _Section:

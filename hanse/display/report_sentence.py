@@ -9,7 +9,7 @@ from typing import Final
 from federation.api import sentences
 from federation.models import app_metrics, data_use, round_history
 from federation.models.runs import Record
-from hanse.display import class_metrics, intervals, model_matrix, noise_intervals
+from hanse.display import class_metrics, detections, intervals, model_matrix, noise_intervals
 from hanse.display.model_matrix import Gain, Matrix, Verdict
 
 _NAMED: Final = 4
@@ -27,7 +27,9 @@ def summarize(matrix: Matrix) -> str:
     if use.without_reason:
         without += f" ({use.without_reason})"
     quality = _quality(matrix) + without + _against_baseline(matrix)
-    return f"{_task(matrix.run)} {quality}; {_gains(matrix)}{_limits(matrix)}."
+    sentence = f"{_task(matrix.run)} {quality}; {_gains(matrix)}{_limits(matrix)}."
+    counted = detections.count(matrix.run.kept_phases)
+    return f"{sentence} It finds {counted.describe_hits()}." if counted else sentence
 
 
 def interval(estimate: intervals.Estimate, *, is_signed: bool = False) -> str:

@@ -180,6 +180,7 @@ def _lines(
         if number == kept_round
     ]:
         yield "kept model", f"{'  '.join(kept_values)}  (round {kept_round})"
+    yield from _describe_detections(outcome)
     yield from data_use.lines(data_use.of_card(outcomes.card(Path(outcome.results))))
     yield from _privacy(outcome.privacy)
     seconds, moved = outcome.seconds, outcome.bytes
@@ -218,6 +219,17 @@ def _lines(
 
 def _shown_results(outcome: outcomes.Outcome) -> str:
     return str(suggestions.shorten(outcome.results))
+
+
+def _describe_detections(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
+    """Yield how many of the cases the kept model finds, if it has two classes."""
+    if not outcome.model or outcome.privacy:
+        return
+    from hanse.display import detections  # numpy takes a tenth of a second
+
+    record = Record(Training(_training(outcome)), directory=Path(outcome.results), report=vars(outcome))
+    has_setting = detections.has_threshold_setting(record.run_config)
+    yield from detections.list_lines(record.kept_phases, has_setting=has_setting)
 
 
 def _describe_noise(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
