@@ -16,7 +16,15 @@ from federation.analytics.disclosure import columns as person_columns
 from federation.analytics.disclosure import headers
 from federation.analytics.disclosure.limits import LOWER_LIMIT, Limits, TooFewPersons, Withheld
 from federation.analytics.disclosure.persons import Persons
-from federation.analytics.reader import cells, dates_and_units, files, notation, table_files, table_formats
+from federation.analytics.reader import (
+    cells,
+    dates_and_units,
+    files,
+    notation,
+    table_files,
+    table_formats,
+    times,
+)
 
 _SAMPLED_TEXTS: Final = 2000
 _SCANNED_TEXTS = 50 * _SAMPLED_TEXTS
@@ -41,6 +49,8 @@ class Table:
     matched: the places of the settings' replacements that a cell has, or whose column is not examined.
     codebooks: by column with value labels, the number of each label, by its `cells.category`.
     padded, gap_words: by column, see `files.Content`.
+    time_order: of the rows by the column of the setting `time`; None without that setting.
+    lacks_times: some rows of the files are left out, because they have no time.
     """
 
     label: str = ""
@@ -64,6 +74,8 @@ class Table:
     codebooks: dict[str, dict[str, float]] = dataclasses.field(default_factory=dict)
     copies: frozenset[Path] = frozenset()
     without_label: set[Path] = dataclasses.field(default_factory=set)
+    time_order: times.Order | None = None
+    lacks_times: bool = False
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -78,6 +90,7 @@ class Table:
             columns={name: column[chosen] for name, column in self.columns.items()},
             person_keys=None if self.person_keys is None else self.person_keys[chosen],
             rewritten={name: flags[chosen] for name, flags in self.rewritten.items()},
+            time_order=None if self.time_order is None else self.time_order[chosen],
         )
 
     def require(self, names: Iterable[str]) -> None:
@@ -206,6 +219,9 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     _record_files(table, [len(part) for part in parts], is_used, notes_with_names)
     if not is_used.any():
         raise NoLabel(f"the dataset has no row with a value in the column {table.label}; set another label")
+    if settings.time:
+        _check_time_column(table, settings)
+        is_used = _record_times(table, settings.time, originals, is_used)
     table = table if is_used.all() else table.rows(is_used)
     _remove_kept_columns(table, settings.person)
     if table.label in table.kept and not keeps_all_rows:
@@ -316,6 +332,47 @@ def _record_files(
             if table.persons[rows[~is_used[rows]]].are_enough:
                 notes.append(table.describe_label_gaps())
         table.used[file] = "; ".join(filter(None, notes))
+
+
+def _check_time_column(table: Table, settings: table_settings.Settings) -> None:
+    """Raise Withheld for a column by which the hub could choose rows that the owner protects."""
+    name = settings.time
+    if name == table.label:
+        cause = "it is the label, and rows must not be chosen by their label"
+    elif name in (table.person, table.limits.person, settings.person):
+        cause = "it identifies the persons"
+    elif not table.limits.permits(name):
+        cause = "its owner does not let templates use that column"
+    elif name not in table.columns:
+        cause = "no table has that column"
+    else:
+        return
+    raise Withheld(f'this edge refuses "{name}" as the time, because {cause}; set time to another column')
+
+
+def _record_times(table: Table, name: str, originals: Sequence[Table], is_used: cells.Flags) -> cells.Flags:
+    """Order the rows by their original cells, and return those of the used rows that have a time.
+
+    A row without a time may be one of the latest, so it is neither trained on nor held out.
+    """
+    ends = np.cumsum([len(original) for original in originals])[:-1]
+    gaps_by_file = np.split(table[name].is_gap, ends)  # with those that the setting `gaps` has made
+    try:
+        table.time_order = times.order(
+            [part[name].with_value(gaps, None) for part, gaps in zip(originals, gaps_by_file, strict=True)]
+        )
+    except times.NoOrder as error:
+        raise table_formats.Unreadable(f'the time column "{name}" cannot be ordered: {error}') from None
+    has_time = table.time_order.ranks != times.NO_TIME
+    if not (is_used & has_time).any():
+        raise table_formats.Unreadable(f'the time column "{name}" cannot be ordered: {times.NO_TIMES}')
+    for file, is_dropped in zip(table.used, np.split(is_used & ~has_time, ends), strict=True):
+        if is_dropped.any():
+            count = table.limits.format_count(int(is_dropped.sum()))
+            note = f"{count} rows have no time in {name}, and are not used"
+            table.used[file] = "; ".join(filter(None, (table.used[file], note)))
+            table.lacks_times = True
+    return np.asarray(is_used & has_time)
 
 
 def _remove_kept_columns(table: Table, named_by_hub: str) -> None:

@@ -35,6 +35,8 @@ class Settings:
     classes: those that the label may have. positive: of two classes, the one that is looked for.
     replacements: column, old value and new value. An empty new value is a gap.
     limits: those of the dataset's owner.
+    time, threshold, folds, fold: only `training.validation` sets these. `of` must not read their keys,
+        because an app of an earlier release may have keys of the same names.
     """
 
     label: str = ""
@@ -48,6 +50,10 @@ class Settings:
     replacements: tuple[tuple[str, str, str], ...] = ()
     validation_fraction: float = 0.2
     limits: Limits = dataclasses.field(default_factory=Limits)
+    time: str = ""
+    threshold: float = 0.0
+    folds: int = 0
+    fold: int = 0
 
     @classmethod
     def of(cls, config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
@@ -102,7 +108,8 @@ class Settings:
         names = {column: "gaps" if not new else "values" for column, _, new in self.replacements}
         for key in ("ignore", "categories", "numbers"):
             names |= dict.fromkeys(getattr(self, key), key)
-        return {column: key for column, key in (names | {self.person: "person"}).items() if column}
+        names |= {self.person: "person", self.time: "time"}
+        return {column: key for column, key in names.items() if column}
 
 
 def name(text: str) -> str:

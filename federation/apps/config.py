@@ -133,6 +133,24 @@ def about_idle_keys(directory: pathlib.Path, overrides: Mapping[str, Any]) -> li
     return []
 
 
+def check_for_private_data(project: Mapping[str, Any], run_config: Mapping[str, Any]) -> None:
+    """Refuse the settings that a parsed `pyproject.toml` lists in `[tool.hanse.not-private]`, if they are on.
+
+    The app cannot refuse them itself. On a private dataset, a copy that fails counts as one that changes
+    nothing, so the training would spend the owner's budget on noise.
+
+    Raises:
+        NotForPrivateData: With the reason that the app gives.
+    """
+    match project:
+        case {"tool": {"hanse": {"not-private": dict(reasons)}}}:
+            for key, reason in reasons.items():
+                if run_config.get(key):
+                    raise errors.NotForPrivateData(
+                        f"run config {key} cannot be used with a private dataset, because {reason}; remove it"
+                    )
+
+
 def source_root(directory: pathlib.Path, reference: str) -> pathlib.Path:
     """Return the directory from which `module:attribute` is imported: the app's, or its `src`."""
     package = reference.partition(":")[0].partition(".")[0]

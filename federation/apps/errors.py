@@ -47,6 +47,10 @@ class MismatchedType(AppError):
     """An override of the run config has another kind of value than the app's default."""
 
 
+class NotForPrivateData(AppError):
+    """A setting is on that the app lists in `[tool.hanse.not-private]`, and the dataset is private."""
+
+
 class InvalidBundle(AppError):
     """The archive is damaged, unsafe to unpack, or not a Flower app."""
 

@@ -7,8 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.analytics import reading
-from federation.analytics.settings import Settings
-from federation.analytics.training import schema_inference, summaries
+from federation.analytics.training import schema_inference, summaries, validation
 
 
 def infer(run_config: Mapping[str, Any], directories: Mapping[str, Path]) -> str:
@@ -16,7 +15,7 @@ def infer(run_config: Mapping[str, Any], directories: Mapping[str, Path]) -> str
 
     directories: the data of each edge, by its name.
     """
-    settings = Settings.of(run_config, {})
+    settings = validation.read_settings(run_config, {})
     by_edge = {
         edge: summaries.summarize(reading.read(directory, settings), settings)
         for edge, directory in directories.items()

@@ -23,6 +23,7 @@ from federation.analytics import settings as table_settings
 from federation.analytics.disclosure import personal_columns
 from federation.analytics.disclosure.limits import Limits
 from federation.analytics.studies import plans
+from federation.analytics.training import validation
 from federation.analytics.training.schema import Schema
 from federation.api import approvals, sentences
 from federation.apps import bundle, config, errors, owner_settings
@@ -31,6 +32,8 @@ from hanse.display.escapes import visible
 
 _LISTED_COLUMNS: Final = 30
 _COLUMNS_FILE: Final = "columns.json"
+_READS_VALIDATION: Final = "tabular/options.py"
+"""Only a template with this module reads the settings of `validation`."""
 _GUARD: Final = (
     "It sends no name or other string that fewer than {n} people share, and guards against small groups that "
     "arise by accident{caveat}."
@@ -157,7 +160,8 @@ def describe(template: str, files: Mapping[str, bytes], request: approvals.Appro
         return Answer([cause, *_describe_trust(template)])
     try:
         run_config = _read_run_config(files, "{}" if request is None else request.shown_terms.run_config)
-        settings = table_settings.Settings.of(run_config, _to_node_config(check))
+        read_settings = validation.read_settings if _READS_VALIDATION in files else table_settings.Settings.of
+        settings = read_settings(run_config, _to_node_config(check))
         has_plan = template == "study" and request is not None  # its defaults have no formula
         plan = plans.parse(run_config) if has_plan else None
     except (ValueError, errors.AppError):
@@ -170,8 +174,13 @@ def describe(template: str, files: Mapping[str, bytes], request: approvals.Appro
     marks = _mark_personal(_list_named_columns(template, settings, plan, files))
     if not marks and template in _ON_TABLES and check.filtered is not None:  # an older agent lacks the rule
         marks = [_PERSONAL_STAY_OUT]
-    task = [*_describe_task(template, settings, plan), *_describe_rewriting(run_config)]
+    task = [
+        *_describe_task(template, settings, plan),
+        *_describe_split(settings),
+        *_describe_rewriting(run_config),
+    ]
     if check.private:  # the edge's sentences on its noise follow, and belong to the summary
+        task += _describe_private_refusal(files, run_config)
         summary, details = [use, *marks, _describe_private_data(template), *task], []
     else:
         summary = [use, *marks, _describe_guard(template, settings.limits), *_describe_trust(template)]
@@ -198,10 +207,13 @@ def _to_node_config(check: approvals.CheckSettings) -> dict[str, object]:
     return node_config
 
 
+def _parse_project(files: Mapping[str, bytes]) -> dict[str, Any]:
+    return config.parse_project(files[bundle.PROJECT_FILE], pathlib.Path(bundle.PROJECT_FILE))
+
+
 def _read_run_config(files: Mapping[str, bytes], overrides: str) -> Mapping[str, Any]:
     """The request has only the beginning of a very long run config, which then is no JSON."""
-    project = config.parse_project(files[bundle.PROJECT_FILE], pathlib.Path(bundle.PROJECT_FILE))
-    defaults = project["tool"]["flwr"]["app"].get("config", {})
+    defaults = _parse_project(files)["tool"]["flwr"]["app"].get("config", {})
     return config.merge(defaults if isinstance(defaults, dict) else {}, dict(json.loads(overrides)))
 
 
@@ -214,7 +226,7 @@ def _describe_columns(template: str, settings: table_settings.Settings, plan: pl
     if template == "study":
         return "It uses only the columns of the training's plan."
     limits = settings.limits
-    unused = {*settings.ignore, *limits.denied, limits.person} - {""}
+    unused = {*({*settings.ignore} - {settings.time}), *limits.denied, limits.person} - {""}
     if limits.allowed is not None:
         return f"It uses only the columns {_list(sorted(limits.allowed - unused)) or '(none)'}."
     if unused:
@@ -230,7 +242,13 @@ def _list_named_columns(
         return set(filter(settings.limits.permits, plan.columns))
     if template not in _ON_TABLES:
         return set()
-    named = {settings.label, *settings.categories, *settings.numbers, *(settings.limits.allowed or ())}
+    named = {
+        settings.label,
+        settings.time,
+        *settings.categories,
+        *settings.numbers,
+        *(settings.limits.allowed or ()),
+    }
     with contextlib.suppress(KeyError, ValueError, errors.NoResult):  # no file, or one that cannot run
         named.update(Schema.parse(files[_COLUMNS_FILE]).inputs)
     return set(filter(settings.limits.permits, named - {*settings.ignore, settings.person}))
@@ -310,6 +328,31 @@ def _describe_task(template: str, settings: table_settings.Settings, plan: plans
     if not settings.label:
         return ["It predicts the last column, or one that the hub specifies."]
     return [f"It predicts the column {settings.label}.", *_describe_denied([settings.label], settings.limits)]
+
+
+def _describe_split(settings: table_settings.Settings) -> list[str]:
+    """Return which rows are held out, unless they are drawn at random."""
+    if settings.folds:
+        return [
+            f"It holds out fold {settings.fold} of the folds 0 to {settings.folds - 1}. If any fold has too "
+            "few persons, it holds out nobody."
+        ]
+    if not settings.time:
+        return []
+    lines = [
+        f"It holds out the latest rows by the column {settings.time}, and does not send the cut-off time."
+    ]
+    if settings.time in (settings.label, settings.person, settings.limits.person):
+        return [*lines, "That column is the label or identifies the persons, so this edge will refuse."]
+    return [*lines, *_describe_denied([settings.time], settings.limits)]
+
+
+def _describe_private_refusal(files: Mapping[str, bytes], run_config: Mapping[str, Any]) -> list[str]:
+    try:
+        config.check_for_private_data(_parse_project(files), run_config)
+    except errors.NotForPrivateData as refusal:
+        return [f"This edge will refuse: {refusal}."]
+    return []
 
 
 def _describe_plan(plan: plans.Plan) -> list[str]:

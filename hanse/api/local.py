@@ -47,6 +47,7 @@ def new(
     answer: str = "",
     base: calls.PathLike = "",
     masks: bool = False,
+    time: str = "",
 ) -> Path:
     """Create a federation in a new directory, and return that directory.
 
@@ -59,6 +60,7 @@ def new(
     private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
     masks: for a study, sklearn or torch, each owner demands secure aggregation among all edges.
     person: the column that names a row's person. A template holds out all rows of a person, or none.
+    time: the column with each row's time. A template holds out the latest rows; `app` gets them in order.
     formula, family, group: for a study, such as "death ~ age + sex", "binomial" and "sex".
     derive, include, models, table_one: the rest of its plan, as in its training.yaml.
     text, answer: the column with the texts, and in place of `label` the one that a language model writes.
@@ -75,7 +77,9 @@ def new(
             calls.optional_path(app),
             templates.Template(template) if template else None,
             calls.optional_path(partition),
-            schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person),
+            schemes.Scheme(
+                edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person, time=time
+            ),
             reporter=session.reporter,
             is_private=private,
             has_masks=masks,
@@ -212,7 +216,8 @@ def sweep(
                 if group.mean is not None:
                     spread = "" if group.deviation is None else f", deviation {group.deviation:.4g}"
                     title = rankings.format_settings(group.partition + group.settings) or "all runs"
-                    session.note(f"{title}: mean {group.mean:.4g}{spread} over {len(group.values)} seeds")
+                    count = f"{len(group.values)} {ranking.repetition}s"
+                    session.note(f"{title}: mean {group.mean:.4g}{spread} over {count}")
             for table in sweep_files.write_tables(session, experiment.tag, ranking):
                 session.note(f"table: {table}")
             return Runs(map(Run, ended), sweep_files.draw(session, experiment.tag, ranking))

@@ -17,6 +17,7 @@ from safetensors.numpy import load_file
 from federation.analytics.reader import notation
 from federation.analytics.settings import Settings
 from federation.analytics.studies import plans
+from federation.analytics.training import validation as validation_settings
 from federation.analytics.training.schema import Schema
 from federation.api import client_settings, meta, validation
 from federation.api.text import yaml_text
@@ -250,7 +251,10 @@ def _derive_columns(plan: scenario.Scenario, template: str, files: Sequence[Path
         names = [notation.key(run_config[key]) for key in ("text", "label", "answer") if run_config[key]]
     elif template in ("sklearn", "torch", "xgboost") and (file := next(filter(Path.exists, files), None)):
         schema = Schema.parse(file.read_bytes())
-        names = [schema.label, *schema.inputs]
+        time = validation_settings.read_settings(
+            run_config, {}
+        ).time  # numbers order the rows, but are no input
+        names = [schema.label, *schema.inputs, *([time] if time else [])]
     else:
         return {}
     person = Settings.of(run_config, {}).person

@@ -45,6 +45,7 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
     by: str = ""
     label: str = ""
     person: str = ""
+    time: str = ""
     for_template: bool = False
     shuffle: bool = False
 
@@ -61,7 +62,7 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
 
         source = project / self.source
         scheme = schemes.Scheme(
-            self.edges, self.by, self.alpha, self.label, self.seed, self.person, self.shuffle
+            self.edges, self.by, self.alpha, self.label, self.seed, self.person, self.shuffle, self.time
         )
         if source.is_dir():
             return image_parts.Partition(source, scheme, for_template=self.for_template)
@@ -80,6 +81,7 @@ def save(project: Path, source: Path, scheme: schemes.Scheme, *, for_template: b
         by=scheme.by,
         label=scheme.label,
         person=scheme.person,
+        time=scheme.time,
         for_template=for_template,
         shuffle=scheme.shuffle,
     )

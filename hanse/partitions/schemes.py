@@ -42,6 +42,8 @@ class Scheme:
     person: str = ""
     shuffle: bool = False
     """Whether the rows of a table's parts get a random order."""
+    time: str = ""
+    """The column by which the rows are a series."""
     label_option: str = dataclasses.field(default="--label", compare=False)
     """The option with which the user has named the label."""
 

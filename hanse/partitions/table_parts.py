@@ -33,10 +33,11 @@ from federation.analytics.reader import (
     notation,
     row_reader,
     table_formats,
+    times,
 )
 from federation.analytics.training import schema_inference, summaries, tasks
 from federation.api import sentences
-from hanse.partitions import parquet_files, schemes
+from hanse.partitions import parquet_files, schemes, time_columns
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
 
@@ -55,7 +56,7 @@ _LEAST_PERSONS = 10
 class Partition:
     """A table whose rows are assigned to edges.
 
-    label, by, person: the columns, as `notation.name` writes them.
+    label, by, person, time: the columns, as `notation.name` writes them.
     rows: their number at each edge, by its name.
     classes: with a Dirichlet distribution, the rows of each class at each edge.
     notes: sentences about what was left out or assumed.
@@ -82,10 +83,11 @@ class Partition:
             self._check_header()
             self.by = self._column("--by", scheme.by)
             self.person = self._column("--person", scheme.person)
-            last = next(
-                (name for name in reversed(self._layout.header) if name not in (self.by, self.person)), ""
-            )
+            self.time = self._column("--time", scheme.time)
+            taken = (self.by, self.person, self.time)
+            last = next((name for name in reversed(self._layout.header) if name not in taken), "")
             self.label = self._column(scheme.label_option, scheme.label) or last
+            time_columns.check_roles(self.time, label=self.label, person=self.person, by=self.by)
             about_label = self._check_guessed_label() if scheme.dirichlet and not scheme.label else []
             self._content = files.read(path, self._layout, self._count_rows)
             if not self._content.rows:
@@ -108,10 +110,12 @@ class Partition:
         self._shuffle_seed = scheme.seed if scheme.shuffle else None
         if scheme.shuffle:
             self.notes.append(f"the rows of each part are shuffled, with the seed {scheme.seed}")
+        self.notes += self._describe_times(scheme)
         self.personal: list[str] = []
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
         self.header = self._layout.header
-        if self.by and scheme.edges and not self.person:
+        # Machines that run side by side all begin at the same time, so none could be held out as a later one.
+        if self.by and scheme.edges and not self.person and not self.time:
             if len(values) >= _LEAST_PERSONS:
                 self.person = self.by
             elif for_template:
@@ -140,6 +144,24 @@ class Partition:
         if not names:
             return []
         return [f"the parts have the value labels of {sentences.listed(names)} as texts, and not their codes"]
+
+    def _describe_times(self, scheme: schemes.Scheme) -> list[str]:
+        """Return notes about the column of --time, or else about columns that it could name."""
+        columns = dict(zip(self._layout.header, self._content.columns, strict=True))
+        if self.time:
+            return time_columns.describe(
+                self.time,
+                columns[self.time],
+                self._owners,
+                for_template=self._for_template,
+                has_whole_series=bool(scheme.by),
+            )
+        if not (self._for_template or scheme.shuffle):
+            return []
+        inputs = {
+            name: cells for name, cells in columns.items() if name not in (self.label, self.by, self.person)
+        }
+        return time_columns.suggest(inputs, for_template=self._for_template)
 
     def _check_header(self) -> None:
         """Refuse a first line of numbers, which each part would get as its header.
@@ -224,7 +246,7 @@ class Partition:
             self.notes.append(f"{about_gaps}, or with --private in lower case in app/columns.json")
         repeated_ids = []
         for name in self._layout.header:
-            if name in (self.label, self.person, *self.ignored):
+            if name in (self.label, self.person, self.time, *self.ignored):
                 continue
             self._show(f"looking at the column {name}")
             summary = summaries.of_column(
@@ -253,7 +275,9 @@ class Partition:
         for position, name in enumerate(self._layout.header):
             if (spelling := spellings.get(name.casefold())) is None:
                 continue
-            if not spelling.problem:
+            if name == self.time:  # `_describe_times` has its guesses and problems
+                self._spellings[position] = spelling
+            elif not spelling.problem:
                 self.notes += [f"column {name}: {guess}" for guess in spelling.guesses]
                 self._spellings[position] = spelling
             elif name == self.label:
@@ -286,9 +310,12 @@ class Partition:
         if self._content.is_plain[position] and spelling is None:
             return None
         is_numeric = (~np.isnan(column.numbers)).sum() >= column.text_counts.total()
+        is_time = self._layout.header[position] == self.time
 
         def convert(cell: str) -> str:
-            text = spelling.plain(cell.strip()) if spelling else cell.strip()
+            text = cell.strip()
+            if spelling:
+                text = times.make_plain(text, spelling) if is_time else spelling.plain(text)
             return self._plain(text, position) if is_numeric else text
 
         return functools.lru_cache(100_000)(convert)

@@ -150,6 +150,8 @@ def create(
             "--private creates a DP-SGD trainer, and needs --template torch; any other app trains with "
             "privacy through `hanse simulate --private`"
         )
+    if scheme.time:
+        _check_time(template, table, is_private=is_private)
     if table is None and scheme != schemes.Scheme(edges=scheme.edges if app else None):
         raise Refused(
             "--edges, --by, --dirichlet, --label, --person and --seed divide a table; add --partition TABLE"
@@ -188,7 +190,7 @@ def create(
             return Created(name, template, images, about_data=about_data)
         predicts = template not in (None, templates.Template.STUDY, templates.Template.TEXT)
         # An own app may hold out its last rows. A template draws its test rows itself.
-        scheme = dataclasses.replace(scheme, shuffle=app is not None)
+        scheme = dataclasses.replace(scheme, shuffle=app is not None and not scheme.time)
         partition = table_parts.Partition(table, scheme, reporter, for_template=predicts) if table else None
         with _removed_on_failure(target):
             if is_private:
@@ -366,6 +368,20 @@ def _make_study(
     _write_manifests(directory, training.replace("minimum: 2", f"minimum: {len(rows)}"), sites)
     if partition is None:
         _write_example_tables(directory)
+
+
+def _check_time(template: templates.Template | None, table: Path | None, *, is_private: bool) -> None:
+    if table is None:
+        raise Refused("--time refers to a column of a table; add --partition TABLE")
+    if is_private:
+        raise Refused(
+            "--time cannot be used with --private, because the choice of the latest rows would depend on "
+            "other people's rows, which the noise does not cover; remove one of them"
+        )
+    if table.is_dir() or template not in (None, "sklearn", "torch", "xgboost"):
+        raise Refused(
+            "--time is for the sklearn, torch and xgboost templates, or for --app with a table; remove it"
+        )
 
 
 def _check_texts(

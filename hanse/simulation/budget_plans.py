@@ -25,6 +25,7 @@ def try_epsilons(
         )
     directory = examples.federation(session, Path(place) if place else None)
     federation = private.applied(scenario.with_settings(scenario.read(directory), settings))
+    private.check_settings(federation)
     preflight.check_dataset_and_quorum(federation)
     deltas = [protection.delta for _, protection in private.protections(federation)]
     for assumption in private.assumptions(federation):

@@ -34,7 +34,7 @@ from federation.analytics.training.schema import Schema
 
 METRIC: Final = "hanse.withheld."
 """Begins the name of a metric for each flag of `Division.withheld`. Masks let no list leave."""
-DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY = 1, 2, 4
+DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY, LACKS_TIMES, HAS_SMALL_FOLD = 1, 2, 4, 8, 16
 """The first of these flags is their sum. STAYS_OUT is never added to another."""
 GAP: Final = -1
 """Stands for a missing value, in place of the number of a row or a category."""
@@ -110,6 +110,7 @@ class Division:
 
     withheld: a flag about the rows, and for each input 1 if values are replaced; or STAYS_OUT and its Cause.
     refusal: why the edge uses no row; empty if it does.
+    blocks: for each held-out row, the number of its block of time; None without the setting `time`.
     """
 
     training: Examples
@@ -117,6 +118,7 @@ class Division:
     clusters: Indices
     withheld: list[int]
     refusal: str = ""
+    blocks: Indices | None = None
 
 
 def to_metrics(flags: Sequence[int], schema: Schema) -> dict[str, int]:
@@ -156,7 +158,9 @@ def divide(
         return divider.divide(table, seed)
     except StaysOut as refusal:
         nobody = divider.to_examples(table.rows(np.zeros(0, np.intp)))
-        return Division(nobody, nobody, np.zeros(0, np.intp), [STAYS_OUT, int(refusal.cause)], str(refusal))
+        no_rows = np.zeros(0, np.intp)
+        blocks = no_rows if settings.time else None  # all edges must send the same metrics
+        return Division(nobody, nobody, no_rows, [STAYS_OUT, int(refusal.cause)], str(refusal), blocks)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -174,11 +178,19 @@ class _Divider:
         self._check_labels(table)
         changed = table.kept & {*schema.inputs}
         table = _blend(table, schema, changed)
-        split = splits.split(
-            table, [schema.label, *schema.inputs], settings.validation_fraction, settings.person, seed
-        )
+        lottery = splits.draw(table, [schema.label, *schema.inputs], settings.person, seed)
+        starts, has_small_fold = None, False
+        if settings.time:
+            starts = splits.find_starts(table, settings.person)
+            split = lottery.hold_out(_find_latest(starts, settings.validation_fraction, table.persons))
+        elif settings.folds:
+            folds = lottery.assign_folds(settings.folds)
+            has_small_fold = self._has_small_fold(table, folds)
+            split = lottery.hold_out((folds == settings.fold) & (not has_small_fold))
+        else:
+            split = lottery.hold_out(lottery.find_lowest(settings.validation_fraction))
+            split = hold_out_enough(split, table.persons)
         # To hold out fewer of one class would choose rows by their label. So the edge holds out nobody.
-        split = hold_out_enough(split, table.persons)
         if self._needs_all_rows(table):
             split = _hold_out_nobody(split)
         try:
@@ -190,10 +202,28 @@ class _Divider:
             training = self._choose_training(table, split.training, changed)
 
         about_rows = DROPS_ROWS if len(training.targets) < len(split.training) else 0
-        if table.limits.is_active and not len(split.held_out):
+        if has_small_fold:
+            about_rows += HAS_SMALL_FOLD
+        elif table.limits.is_active and not len(split.held_out):
             about_rows += HOLDS_OUT_NOBODY
+        if table.lacks_times:
+            about_rows += LACKS_TIMES
         flags = [about_rows, *(int(name in changed) for name in schema.inputs)]
-        return Division(training, self.to_examples(table.rows(split.held_out)), split.persons, flags)
+        blocks = None if starts is None else splits.assign_blocks(starts[split.held_out])
+        held_out = self.to_examples(table.rows(split.held_out))
+        return Division(training, held_out, split.persons, flags, blocks=blocks)
+
+    def _has_small_fold(self, table: reading.Table, folds: Indices) -> bool:
+        """Whether any fold has too few persons, or too few of a class whose sums the hub reads.
+
+        The runs of a sweep give the hub each fold's sums by subtraction, including those of a fold that is
+        never held out. Rows borrowed from another fold could be subtracted too. So one small fold means that
+        the edge holds out nobody in any run.
+        """
+        cells = folds
+        if self._shows_classes(table):
+            cells = folds * len(self.schema.classes) + self.schema.targets(table)
+        return bool(table.persons.find_rare(folds).any() or table.persons.find_rare(cells).any())
 
     def to_examples(self, table: reading.Table) -> Examples:
         return Examples(self.to_features(table, self.schema), self.schema.targets(table), table.persons)
@@ -330,10 +360,24 @@ def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> 
     """The schema comes in a message. It must agree with the run config, which the owner has reviewed."""
     if settings.label not in ("", schema.label) or {*settings.ignore} & {*schema.inputs}:
         raise Withheld("the model has other columns than label and ignore allow; correct training.yaml")
+    if settings.time in {*schema.inputs} - {*schema.cycles} - {""}:
+        raise Withheld(f'the model uses the trend of the time column "{settings.time}"; train a new model')
     if table.limits.person in schema.inputs:
         raise Withheld(f"{table.limits.person} names the persons of this edge; list it in ignore")
     table.require(schema.inputs)
     table.check_label(is_class=bool(schema.classes))
+
+
+def _find_latest(starts: Indices, fraction: float, persons: Persons) -> Flags:
+    """Return the latest rows, from an earlier time if they have too few persons; none if too few remain."""
+    cut_off = splits.find_cut_off(starts, fraction)
+    if persons.minimum <= 1:
+        return starts >= cut_off
+    last_starts = np.full(persons.keys.max() + 1, -1)
+    np.maximum.at(last_starts, persons.keys, starts)
+    is_held_out = starts >= min(cut_off, int(np.sort(last_starts)[-persons.minimum]))
+    are_enough = persons[is_held_out].are_enough and persons[~is_held_out].are_enough
+    return is_held_out & are_enough
 
 
 def hold_out_enough(split: splits.Split, persons: Persons) -> splits.Split:

@@ -55,6 +55,11 @@ def date(text: str) -> dt.datetime | None:
     return meanings.pop() if len(meanings) == 1 else None
 
 
+def may_be_date(text: str) -> bool:
+    """Whether a text is a date, perhaps with two meanings."""
+    return bool(_date_readings(text))
+
+
 def are_measures(texts: Collection[str]) -> bool:
     """Whether at least half of these texts are dates or numbers with a unit, perhaps with two meanings."""
     count = sum(bool(_date_readings(text)) or quantity(text) is not None for text in texts)

@@ -2,12 +2,13 @@
 
 Beside its metrics, an edge reports the sums from which a report computes intervals. Their names are in
 `federation.models.app_metrics`. The rows of a person are not independent, so they are added up first.
+Neither are the rows of a series, which are added up by block of time.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 import numpy as np
@@ -41,15 +42,29 @@ _LEAST_SHARE: Final = 1e-4
 
 
 def measure(
-    predictions: Floats, targets: Any, schema: Schema, persons: Integers, reference: Floats | None = None
+    predictions: Floats,
+    targets: Any,
+    schema: Schema,
+    persons: Integers,
+    reference: Floats | None = None,
+    blocks: Integers | None = None,
 ) -> Metrics:
     """Return the metrics of one edge's rows.
 
     predictions: rows x classes of probabilities, or the scaled label of each row.
     persons: the number of each row's person, from 0. reference: the predictions of a model to compare with.
+    blocks: the number of each row's block of time, from 0; None unless the rows are held out by time.
     """
     if schema.target is None:
-        return of_classes(predictions, targets, schema.classes, persons, reference)
+        return of_classes(
+            predictions,
+            targets,
+            schema.classes,
+            persons,
+            reference,
+            blocks=blocks,
+            choose=schema.choose_classes,
+        )
     rows, spread = max(len(targets), 1), schema.target[1]
     losses, of_mean = (_errors(guess, targets, spread) for guess in (predictions, np.zeros(len(targets))))
     loss, baseline = (float(errors["mse"].sum()) / rows / spread**2 for errors in (losses, of_mean))
@@ -58,7 +73,7 @@ def measure(
         "mae": float(losses["mae"].sum()) / rows,
         "baseline-loss": baseline,
         f"{app_metrics.BASELINE}mae": float(of_mean["mae"].sum()) / rows,
-        **_sums(losses, None if reference is None else _errors(reference, targets, spread), persons),
+        **_sums(losses, None if reference is None else _errors(reference, targets, spread), persons, blocks),
     }
 
 
@@ -68,14 +83,20 @@ def of_classes(
     classes: Sequence[str],
     persons: Integers | None = None,
     reference: Floats | None = None,
+    *,
+    blocks: Integers | None = None,
+    choose: Callable[[Floats], Indices] = lambda probabilities: probabilities.argmax(axis=1),
 ) -> Metrics:
-    """Return accuracy, loss, and the counts confusion/ACTUAL/PREDICTED or `_BY_CLASS`. See `measure`."""
+    """Return accuracy, loss, and the counts confusion/ACTUAL/PREDICTED or `_BY_CLASS`. See `measure`.
+
+    choose: returns each row's predicted class from its probabilities.
+    """
 
     def hits(guesses: Floats) -> dict[str, Floats]:
-        return {"accuracy": (guesses.argmax(axis=1) == targets).astype(np.float64)}
+        return {"accuracy": (choose(guesses) == targets).astype(np.float64)}
 
     confusion, rows = np.zeros((len(classes), len(classes)), int), max(len(targets), 1)
-    np.add.at(confusion, (targets, probabilities.argmax(axis=1)), 1)
+    np.add.at(confusion, (targets, choose(probabilities)), 1)
     of_targets = probabilities[np.arange(len(targets)), targets].astype(np.float64)
     persons = np.arange(len(targets)) if persons is None else persons
     if len(classes) <= MATRIX_CLASSES:
@@ -86,7 +107,7 @@ def of_classes(
         "accuracy": int(confusion.trace()) / rows,
         "loss": float(-np.log(of_targets.clip(_LEAST_PROBABILITY)).sum() / rows),
         **counts,
-        **_sums(hits(probabilities), None if reference is None else hits(reference), persons),
+        **_sums(hits(probabilities), None if reference is None else hits(reference), persons, blocks),
     }
 
 
@@ -205,7 +226,12 @@ def _of_errors(loss: float, baseline: float | None, spread: float) -> Metrics:
     return metrics if baseline is None else metrics | {"r2": 1 - loss / baseline if baseline > 0 else 0.0}
 
 
-def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, persons: Integers) -> Metrics:
+def _sums(
+    losses: Mapping[str, Floats],
+    others: Mapping[str, Floats] | None,
+    persons: Integers,
+    blocks: Integers | None,
+) -> Metrics:
     """Return the sums from which the hub computes metrics and their intervals.
 
     losses, others: by metric, its value for each row, of the model and of the reference.
@@ -217,16 +243,18 @@ def _sums(losses: Mapping[str, Floats], others: Mapping[str, Floats] | None, per
         app_metrics.PERSONS: len(sizes),
         app_metrics.PAIRS: int(sizes @ sizes),
     }
+    # The powers of a few persons' errors would give each of them away, however many blocks they fill.
+    has_enough_persons = len(sizes) >= MINIMUM_PERSONS
+    if blocks is not None:
+        sums[app_metrics.BLOCKS] = len(np.unique(blocks)) if has_enough_persons else 0
+    groups = persons if blocks is None else blocks
     differences = {
         f"{app_metrics.PAIRED}{name}": others[name] - losses[name] for name in others or () if others
     }
     for name, values in {**losses, **differences}.items():
-        # The powers of a few persons' errors would give each of them away.
-        by_person = (
-            np.bincount(persons, values - values.mean()) if len(sizes) >= MINIMUM_PERSONS else np.zeros(0)
-        )
-        sums[f"{app_metrics.SQUARES}{name}"] = float(np.sum(by_person**2))
-        sums[f"{app_metrics.CUBES}{name}"] = float(np.sum(by_person**3))
+        by_group = np.bincount(groups, values - values.mean()) if has_enough_persons else np.zeros(0)
+        sums[f"{app_metrics.SQUARES}{name}"] = float(np.sum(by_group**2))
+        sums[f"{app_metrics.CUBES}{name}"] = float(np.sum(by_group**3))
     return sums
 
 

@@ -57,7 +57,11 @@ def answer(table: reading.Table, settings: Settings) -> RecordDict:
         summary = summaries.summarize(table, settings)
     except TooFewPersons as refusal:
         return RecordDict({"refusal": ConfigRecord({"text": str(refusal)})})
-    for name in () if settings.person else sorted(table.columns.keys() & set(settings.ignore) - table.kept):
+    for name in (
+        ()
+        if settings.person
+        else sorted(table.columns.keys() & set(settings.ignore) - table.kept - {settings.time})
+    ):
         parts = [summaries.of_column(table, name, as_categories=notation.is_concept_id(name))]
         if schema_inference.is_id(name, parts) and schema_inference.is_repeated(parts):
             summary.repeated_ids.append(name)
@@ -75,6 +79,11 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
         for columns in (schema.numbers, schema.texts, schema.dates):
             for name in hidden.intersection(columns):
                 del columns[name]
+        schema.cycles = [name for name in schema.cycles if name not in hidden]
+        if schema.dates.pop(settings.time, None):
+            schema.cycles.append(settings.time)
+        if schema.numbers.pop(settings.time, None) or schema.texts.pop(settings.time, None):
+            remarks[settings.time] = ["it only orders the rows"]
         check(schema, settings, columns_file.name)
         return Profile(schema_inference.InferredSchema(schema, remarks))
     names, by_edge, refusals = edge_names(grid), {}, []
@@ -107,6 +116,14 @@ def check(schema: Schema, settings: Settings, origin: str) -> None:
             f"no categories of {name}" for name in settings.categories if name not in schema.texts
         ],
         "numbers": [f"no numbers of {name}" for name in settings.numbers if name not in schema.numbers],
+        "time": [
+            *(f"only the cycles of {name}" for name in schema.cycles if name != settings.time),
+            *(
+                f"the trend of {name}"
+                for name in schema.inputs
+                if name == settings.time and name not in schema.cycles
+            ),
+        ],
     }
     for key, facts in contradictions.items():
         if facts:

@@ -5,7 +5,9 @@
     {"label": "outcome", "classes": ["healthy", "ill"],    a regression has "target": [mean, spread]
      "numbers": {"weight": [mean, spread]}, "texts": {"sex": ["f", "m"]},
      "dates": {"visit": [mean, spread]}, "units": {"weight": "kg"},    optional; dates in days since 1970
-     "shares": [0.8, 0.2]}                                             optional; of the classes
+     "shares": [0.8, 0.2],                                             optional; of the classes
+     "cycles": ["stamp"],              with `time`: dates of which the model gets only weekday and time of day
+     "threshold": ["ill", 0.2]}        with `threshold`: this class is predicted from this probability on
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ import pydantic
 
 from federation.analytics import reading
 from federation.analytics import settings as table_settings
-from federation.analytics.reader import cells, dates_and_units
+from federation.analytics.reader import cells, dates_and_units, times
 from federation.analytics.training import tasks
 from federation.apps.errors import NoResult
 
@@ -74,6 +76,8 @@ class Schema(pydantic.BaseModel):
     texts: dict[_Name, list[str]] = {}
     dates: dict[_Name, _Scale] = {}
     units: dict[_Name, str] = {}
+    cycles: list[_Name] = []
+    threshold: tuple[str, Annotated[float, pydantic.Field(gt=0, lt=1)]] | None = None
 
     @classmethod
     def parse(cls, text: bytes | str) -> Schema:
@@ -87,6 +91,8 @@ class Schema(pydantic.BaseModel):
             raise NoResult(f"columns.json is not JSON: {error}") from None
         if (schema.target is None) == (len(schema.classes) < 2):
             raise NoResult("columns.json needs either two or more classes, or a target")
+        if schema.threshold and (len(schema.classes) != 2 or schema.threshold[0] not in schema.classes):
+            raise NoResult("the threshold in columns.json must be for one of two classes; remove it")
         return schema
 
     def to_json(self) -> str:
@@ -95,7 +101,7 @@ class Schema(pydantic.BaseModel):
 
     @property
     def inputs(self) -> list[str]:
-        return [*self.numbers, *self.texts, *self.dates]
+        return [*self.numbers, *self.texts, *self.dates, *self.cycles]
 
     @property
     def task(self) -> str:
@@ -114,11 +120,22 @@ class Schema(pydantic.BaseModel):
         usual = 1 if self.classes == ["0", "1"] else int(is_rarer)
         return positive_of(self.label, self.classes, named, "positive", usual)
 
+    def choose_classes(self, probabilities: cells.Floats) -> cells.Indices:
+        """Return the number of the class that the model predicts for each row of rows x classes."""
+        if self.threshold is None:
+            return np.asarray(probabilities.argmax(axis=1))
+        name, least_probability = self.threshold
+        positive = self.classes.index(name)
+        is_positive = probabilities[:, positive].astype(np.float64) >= least_probability
+        return np.where(is_positive, positive, 1 - positive)
+
     def numbers_in(self, table: reading.Table, name: str) -> cells.Floats:
         """Return a column of numbers or dates without its scale; NaN for a gap. Raises: ValueError."""
         column, unit = table[name], self.units.get(name, "")
         if name in self.dates:
             return np.asarray(column.by_text(day, np.nan))
+        if name in self.cycles:
+            return np.asarray(column.by_text(times.read_clock_days, np.nan))
 
         def number(text: str) -> float:
             value, cell_unit = dates_and_units.quantity(text) or (math.nan, unit)

@@ -110,6 +110,8 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
 def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Settings) -> list[str]:
     """Add a column to the schema if the model can use it. Return remarks about it."""
     schema = inferred.schema
+    if name == settings.time:
+        return _add_time_column(schema, name, parts)
     if name not in (*settings.categories, *settings.numbers):
         # An edge of 0.6.0 describes such a column like any other.
         described = [part for part in parts.values() if part.has_values or part.personal]
@@ -164,6 +166,17 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
     )
     about_lacking = [f"missing or nearly empty at {lacking}"] if lacking else []
     return [*sorted(remarks), *refusals, *about_lacking]
+
+
+def _add_time_column(schema: Schema, name: str, parts: _Parts) -> list[str]:
+    """Add the cycles of the time. Its trend would not carry over to later rows."""
+    remarks = sorted({remark for part in parts.values() for remark in part.remarks})
+    edges_with_numbers = [edge for edge, part in parts.items() if not part.dates]
+    if not edges_with_numbers:
+        schema.cycles.append(name)
+        return remarks
+    where = f" at {sentences.listed(edges_with_numbers, 3)}" if len(edges_with_numbers) < len(parts) else ""
+    return [f"it only orders the rows, because its times are numbers{where}, which show no weekday", *remarks]
 
 
 def _kind(part: ColumnSummary) -> str:

@@ -16,6 +16,9 @@ from federation.analytics.training.schema import DAY_ZERO, Schema, day
 FAR_DEVIATIONS: Final = 4
 """Hanse warns of a number at this distance from `usual`, and `warnings` of such a date."""
 
+_EXAMPLE_TIME: Final = "2026-03-10 08:00"
+"""For a column of which the model gets only the cycles. Its schema has no date of any edge."""
+
 
 class Predictor:
     """Turns requests into rows of a table, and predictions into an answer.
@@ -27,6 +30,8 @@ class Predictor:
         self._schema, self._predict = schema, predict
         self.usual, self.choices, self.units = schema.numbers, schema.texts, schema.units
         self.description = schema.description
+        if schema.threshold:
+            self.description += " ({} from a probability of {:g})".format(*schema.threshold)
         self.inputs = {name: "FP64" if name in schema.numbers else "BYTES" for name in schema.inputs}
         self.outputs = (
             {schema.label: "BYTES", "probability": "FP64"} if schema.classes else {schema.label: "FP64"}
@@ -35,17 +40,22 @@ class Predictor:
         self.example: dict[str, Any] = {name: float(f"{mean:.3g}") for name, (mean, _) in self.usual.items()}
         self.example |= {name: categories[0] for name, categories in schema.texts.items()}
         self.example |= {name: _date(mean) for name, (mean, _) in schema.dates.items()}
+        self.example |= dict.fromkeys(schema.cycles, _EXAMPLE_TIME)
 
     def __call__(self, inputs: Mapping[str, Any]) -> dict[str, Any]:
         schema, table = self._schema, self._table(inputs)
         for name in schema.dates:
             if any(math.isnan(day(text)) for text in table[name].text_counts):
                 raise ValueError(f"{name} needs a date such as {self.example[name]}")
+        for name in schema.cycles:
+            if (np.isnan(schema.numbers_in(table, name)) & ~table[name].is_gap).any():
+                raise ValueError(f"{name} needs a date such as {self.example[name]}")
         predictions = self._predict(table).astype(np.float64)
         if schema.target is not None:
             return {schema.label: predictions * schema.target[1] + schema.target[0]}
-        classes = np.array(schema.classes)[predictions.argmax(axis=1)]
-        return {schema.label: classes, "probability": predictions.max(axis=1)}
+        chosen = schema.choose_classes(predictions)
+        probabilities = predictions[np.arange(len(chosen)), chosen]
+        return {schema.label: np.array(schema.classes)[chosen], "probability": probabilities}
 
     def warnings(self, inputs: Mapping[str, Any]) -> Iterator[tuple[int, str]]:
         """Yield a row's index and a sentence for each unknown category, and each date far from the data."""

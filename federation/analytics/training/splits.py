@@ -8,21 +8,31 @@ no other row changes it. What is hashed decides whether the figures are honest:
 
 Without that number, all equal rows would be on one side, and a table of a few categories would lack whole
 patterns in training. Without the seed, the same would hold for a pattern that each edge has once.
+
+Two settings choose other rows. With `folds`, the range of the lots is divided evenly, and one part is held
+out. With `time`, the latest rows are held out, or all rows of the persons who came last.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import hashlib
+import math
 from collections.abc import Iterable
+from typing import Final
 
 import numpy as np
 import numpy.typing as npt
 
 from federation.analytics import reading
+from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.reader import cells
 
 Hashes = npt.NDArray[np.uint64]
+
+BLOCKS: Final = 10
+"""Errors stay high or low for days, so a few long blocks are nearer to independent than many short ones."""
+_LEAST_BLOCK_ROWS: Final = 5
 
 
 @dataclasses.dataclass(frozen=True)
@@ -45,23 +55,86 @@ def split(
 
     names: the label and the columns that the model uses. Raises: ValueError.
     """
+    lottery = draw(table, names, person, seed)
+    return lottery.hold_out(lottery.find_lowest(fraction))
+
+
+@dataclasses.dataclass(frozen=True)
+class Lottery:
+    """Holds two hashes for each row. keys: order the rows. lots: are equal for the rows of a person."""
+
+    keys: Hashes
+    lots: Hashes
+
+    def find_lowest(self, fraction: float) -> cells.Flags:
+        return np.asarray(self.lots / 2.0**64 < fraction)
+
+    def assign_folds(self, folds: int) -> cells.Indices:
+        """Return each row's fold, from 0. Fold 0 of 5 has the rows that the fraction 0.2 holds out."""
+        return np.searchsorted(np.arange(1, folds) / folds, self.lots / 2.0**64, side="right")
+
+    def hold_out(self, is_held_out: cells.Flags) -> Split:
+        if is_held_out.all():  # an edge with very few rows still trains
+            is_held_out = ~is_held_out
+        order = np.argsort(self.keys)
+        held_out = order[is_held_out[order]]
+        persons = np.unique(self.lots[held_out], return_inverse=True)[1]
+        return Split(order[~is_held_out[order]], held_out, persons, self.lots)
+
+
+def draw(table: reading.Table, names: Iterable[str], person: str, seed: object) -> Lottery:
+    """Return the lots of a table's rows. See `split`."""
     content = np.zeros(len(table), np.uint64)
     for name in names:
         content += np.where(table[name].is_gap, 0, _mixed(_hashes(table[name]) ^ np.uint64(_digest(name))))
     keys = _mixed(_mixed(content + np.uint64(_digest(str(seed)))) + _number_among_equals(content))
-    lots = keys
-    if person:
-        if person not in table.columns:
-            raise ValueError(f"no table has the column {person}; correct person in training.yaml")
-        lots = np.where(table[person].is_gap, keys, _mixed(_hashes(table[person])))
-    is_held_out = lots / 2.0**64 < fraction
-    if is_held_out.all():  # an edge with very few rows still trains
-        is_held_out[:] = False
-    order = np.argsort(keys)
-    held_out = order[is_held_out[order]]
-    return Split(
-        order[~is_held_out[order]], held_out, np.unique(lots[held_out], return_inverse=True)[1], lots
-    )
+    if not person:
+        return Lottery(keys, keys)
+    if person not in table.columns:
+        raise ValueError(f"no table has the column {person}; correct person in training.yaml")
+    return Lottery(keys, np.where(table[person].is_gap, keys, _mixed(_hashes(table[person]))))
+
+
+def find_starts(table: reading.Table, person: str) -> cells.Indices:
+    """Return for each row the rank of its time, or that of its person's first time.
+
+    Raises:
+        Withheld: All are equal, so that no row could be held out as a later one.
+    """
+    assert table.time_order is not None
+    starts = table.time_order.ranks
+    if starts.min() == starts.max():
+        raise Withheld("no later rows can be held out, because all have the same time; set another time")
+    if not person:
+        return starts
+    persons = table[person].category_indices()
+    first_times = np.full(persons.max() + 1, starts.max())
+    np.minimum.at(first_times, persons, starts)
+    starts = np.where(table[person].is_gap, starts, first_times[persons])
+    if starts.min() == starts.max():
+        raise Withheld(
+            f'no later group can be held out, because all values of "{person}" begin at the same time; '
+            "remove person from training.yaml to hold out the latest rows of each"
+        )
+    return starts
+
+
+def find_cut_off(starts: cells.Indices, fraction: float) -> int:
+    """Return the earliest start to hold out. Equal starts stay together, and the first is trained on."""
+    ordered = np.sort(starts)
+    wanted = ordered[len(ordered) - math.ceil(fraction * len(ordered))]
+    return int(max(wanted, ordered[ordered > ordered[0]][0]))
+
+
+def assign_blocks(starts: cells.Indices) -> cells.Indices:
+    """Return each held-out row's block of time, from 0. Equal starts share a block.
+
+    Too few rows are all in one block, because short blocks would be as dependent as single rows.
+    """
+    if len(starts) < BLOCKS * _LEAST_BLOCK_ROWS:
+        return np.zeros(len(starts), np.intp)
+    earlier_rows = np.searchsorted(np.sort(starts), starts)
+    return np.unique(earlier_rows * BLOCKS // len(starts), return_inverse=True)[1]
 
 
 def _digest(text: str) -> int:

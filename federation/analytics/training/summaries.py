@@ -21,7 +21,7 @@ from federation.analytics import settings as table_settings
 from federation.analytics.disclosure import columns as person_columns
 from federation.analytics.disclosure import limits, personal_columns, training
 from federation.analytics.reader import cells, dates_and_units, notation
-from federation.analytics.training import schema, tasks
+from federation.analytics.training import schema, splits, tasks
 
 MINIMUM_ROWS: Final = limits.MINIMUM_PERSONS
 """The study of 0.4.0 reads this name."""
@@ -124,11 +124,15 @@ def summarize(table: reading.Table, settings: table_settings.Settings) -> Summar
     columns = {
         name: of_column(table, name, as_categories=settings.has_categories(name))
         for name in names
-        if name not in hidden
+        if name not in hidden and name != settings.time
     }
     for name in columns.keys() - {*settings.categories, *settings.numbers}:
         if kind := find_personal(name, columns[name]):  # a hub of 0.6.0 reads only the problem
             columns[name] = ColumnSummary(personal=kind, problem=personal_columns.describe(kind))
+    if settings.time:
+        splits.find_starts(table, settings.person)  # refuses now what would fail in each round
+        if settings.time not in hidden:
+            columns[settings.time] = _of_time_column(table)
     classes, target = spellings(table.count_common(table.label)) if is_class else None, None
     if task != tasks.CLASSIFICATION and not labels.why_no_numbers(table.label):
         # With both, the other edges show whether it is a number.
@@ -144,6 +148,13 @@ def summarize(table: reading.Table, settings: table_settings.Settings) -> Summar
         has_rare_label=classes is not None and sum(classes.values()) < len(table),
         matched=sorted(table.matched),
     )
+
+
+def _of_time_column(table: reading.Table) -> ColumnSummary:
+    """Say only whether the times are dates. The mean and variance of regular times would give the cut-off."""
+    assert table.time_order is not None
+    dates = Moments(len(table), 0.0, 0.0) if table.time_order.has_dates else None
+    return ColumnSummary(dates=dates, remarks=sorted(table.time_order.guesses))
 
 
 def find_personal(name: str, summary: ColumnSummary) -> str:

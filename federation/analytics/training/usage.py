@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import csv
 import json
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -46,7 +47,7 @@ def document(
         for edge, summary in profile.summaries.items()
         for group in summary.files
     ]
-    notes = []
+    notes = list(_describe_validation(schema, settings))
     if len(schema.classes) == 2 and not settings.positive:
         positive = schema.classes[schema.positive()]
         notes.append(
@@ -67,8 +68,43 @@ def document(
             "The columns are those of columns.json, and the edges were not asked. Each client's log lists "
             "its files and its other columns."
         )
-    texts = {"notes": notes, "warnings": list(profile.inferred.warnings), "exhibits": []}
+    warnings = [*_warn_of_dates(schema, settings), *profile.inferred.warnings]
+    texts = {"notes": notes, "warnings": warnings, "exhibits": []}
     return {"task": schema.description, "columns": columns, "files": files, **texts}
+
+
+def _describe_validation(schema: Schema, settings: Settings) -> Iterator[str]:
+    """Yield what the settings of `validation` mean for the figures."""
+    if settings.time:
+        share = f"{100 * settings.validation_fraction:g}% of its rows"
+        if settings.person:
+            yield (
+                f"Each edge holds out the values of {settings.person} that begin last in {settings.time}, "
+                f"about {share}."
+            )
+        else:
+            yield f"Each edge holds out the latest {share}, by {settings.time}."
+    if settings.folds:
+        yield (
+            f"Each edge holds out fold {settings.fold} of the folds 0 to {settings.folds - 1}, regardless of "
+            "validation-fraction. A sweep over fold gives the mean over the folds."
+        )
+    if schema.threshold:
+        yield "The model predicts {} from a probability of {:g}.".format(*schema.threshold)
+
+
+def _warn_of_dates(schema: Schema, settings: Settings) -> Iterator[str]:
+    """Apps of earlier releases have no setting `time`, so the advice is a new project."""
+    if settings.time or not schema.dates:
+        return
+    names = list(schema.dates)
+    subject = f"{sentences.listed(names, 3)} {'are dates' if names[1:] else 'is a date'}"
+    column = "COLUMN" if names[1:] else shlex.quote(names[0])
+    yield (
+        f"{subject}, and rows are held out at random. If the rows are readings over time, the figures are "
+        "too good, because the model is tested between times that it has seen. To hold out the latest rows, "
+        f"create the project with `hanse new --time {column}`."
+    )
 
 
 def warn_of_withholding(
@@ -156,6 +192,14 @@ def describe_withheld(schema: Schema, flags: Sequence[Any]) -> Iterator[str]:
             "no row is held out, because too few persons would remain to train on. The metrics are without "
             "this edge. If a rare class is the cause, merge it with values, or try `hanse simulate --masks`."
         )
+    if flags[0] & training.HAS_SMALL_FOLD:
+        yield (
+            "no row is held out in any fold, because one fold has too few persons, or too few of a class. "
+            "The metrics are without this edge. Lower folds, or for a rare class try "
+            "`hanse simulate --masks`."
+        )
+    if flags[0] & training.LACKS_TIMES:
+        yield "rows without a time are left out, because they could be later than the held-out ones."
     if names := [name for name, flag in zip(schema.inputs, flags[1:], strict=False) if flag]:
         yield (
             f"some cells of {sentences.listed(names)} count as missing or as the usual value, because they "
@@ -188,4 +232,6 @@ def for_log(table: reading.Table, schema: Schema) -> Iterator[str]:
 def _kind(schema: Schema, name: str) -> str:
     if name in schema.numbers:
         return f"numbers in {schema.units[name]}" if name in schema.units else "numbers"
+    if name in schema.cycles:
+        return "weekday and time of day, without the trend"
     return "categories" if name in schema.texts else "dates"

@@ -101,6 +101,14 @@ def new(
             "(default: that of --by, with --edges).",
         ),
     ] = "",
+    time: Annotated[
+        str,
+        typer.Option(
+            metavar="COLUMN",
+            help="The column with each row's time, for readings over time. A template then holds out the "
+            "latest rows, and with --app the rows keep their order.",
+        ),
+    ] = "",
     text: Annotated[
         str, typer.Option(metavar="COLUMN", help="For the template text: the column with the texts.")
     ] = "",
@@ -179,7 +187,9 @@ def new(
         directory = Path(table.name.partition(".")[0] or projects.NAME)
         if table.is_dir():  # its own name is taken
             directory = Path(f"{table.resolve().name}-federated")
-    scheme = schemes.Scheme(edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person)
+    scheme = schemes.Scheme(
+        edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person, time=time
+    )
     created = projects.create(
         directory,
         app,

@@ -29,7 +29,7 @@ from federation.trust import identity as identities
 from hanse.apps import needs, probe, script_checks, signature_files
 from hanse.apps.importer import removed_api, sources
 from hanse.session.errors import SimulationError
-from hanse.simulation.local import child_variables, missing_files, reviewed_apps, shared_folders
+from hanse.simulation.local import child_variables, missing_files, private, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
 
 IMPORT_LIMIT_SECONDS = 180.0
@@ -69,6 +69,7 @@ def check(
     _check_names(scenario)
     check_dataset_and_quorum(scenario)
     _check_server_data(scenario, on_clusters)
+    private.check_settings(scenario)
     _check_app(scenario, on_clusters, imports_app, fork_server)
     _check_port("--port", port)
     _check_port("--metrics-port", metrics_port)

@@ -20,6 +20,7 @@ from federation.api import validation
 from federation.api.dataset import EdgeDataset
 from federation.api.text import saved_text, yaml_text
 from federation.apps import bundle
+from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.audit import events as audit_events
 from federation.audit import files as audit_files
@@ -76,6 +77,21 @@ def applied(plan: scenario.Scenario) -> scenario.Scenario:
     needed = [len(data.turns) * data.privacy.turn_seconds + _SPARE_SECONDS for _, data in protections(plan)]
     deadline_seconds = max([plan.training.spec.round.deadline_seconds, *needed])
     return scenario.with_settings(plan, [f"spec.round.deadlineSeconds={deadline_seconds}"])
+
+
+def check_settings(plan: scenario.Scenario) -> None:
+    """Raise SimulationError if a private dataset would refuse one of the app's settings."""
+    selected = {edge.name for edge in plan.selected_edges}
+    if plan.app_directory is None or not any(edge in selected for edge, _ in protections(plan)):
+        return
+    try:
+        run_config = app_config.merge(
+            app_config.load(plan.app_directory).defaults, plan.training.spec.app.run_config
+        )
+        project = app_config.read_project(plan.app_directory / app_config.PROJECT_FILE)
+        app_config.check_for_private_data(project, run_config)
+    except app_errors.AppError as error:
+        raise SimulationError(f"{plan.title}: {error}") from error
 
 
 def assumptions(plan: scenario.Scenario) -> list[str]:

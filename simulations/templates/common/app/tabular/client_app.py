@@ -21,7 +21,7 @@ from federation.tables.disclosure.persons import Persons
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
-from . import features, model
+from . import features, model, options
 
 app = ClientApp(mods=[errors.redact])
 table_at = cache(reading.read)
@@ -30,7 +30,7 @@ table_at = cache(reading.read)
 @app.query()
 def describe(message: Message, context: Context) -> Message:
     """Send the names of the columns, and the sums and categories that enough persons have."""
-    settings = Settings.of(context.run_config, context.node_config)
+    settings = options.read(context.run_config, context.node_config)
     table = table_at(str(context.node_config["data"]), settings)
     return Message(survey.answer(table, settings), reply_to=message)
 
@@ -38,7 +38,7 @@ def describe(message: Message, context: Context) -> Message:
 @app.train()
 def train(message: Message, context: Context) -> Message:
     """Send the sums from which the hub takes a step, or a model that was trained here, or both."""
-    weights, schema = records.unpack(message.content.array_records["arrays"])
+    weights, schema = _receive(message, context)
     config: Mapping[str, Any] = message.content.config_records["config"]
     examples, withheld = _training_examples(context, schema)
     metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld, schema)})
@@ -55,13 +55,16 @@ def train(message: Message, context: Context) -> Message:
 def evaluate(message: Message, context: Context) -> Message:
     """Send the metrics of the held-out rows. With a reference, also how the two models differ on them."""
     arrays = message.content.array_records
-    weights, schema = records.unpack(arrays["arrays"])
+    weights, schema = _receive(message, context)
     division = _divide(context.node_config, context, schema)
     examples, reference = division.held_out, None
     predictions = predicted(weights, examples.features, schema)
     if "reference" in arrays:
         reference = predicted(records.unpack(arrays["reference"])[0], examples.features, schema)
-    metrics = measuring.measure(predictions, examples.targets, schema, division.clusters, reference)
+    if options.are_on(context.run_config):
+        metrics = options.import_validation().measure(predictions, division, schema, reference)
+    else:
+        metrics = measuring.measure(predictions, examples.targets, schema, division.clusters, reference)
     reply = RecordDict({"metrics": MetricRecord(metrics)})
     if message.content.config_records["config"]["wants-scores"]:
         reply[survey.SUMS] = records.of({"scores": examples.count_scores(predictions, schema)})
@@ -71,7 +74,7 @@ def evaluate(message: Message, context: Context) -> Message:
 @app.query("scores")
 def count_scores(message: Message, context: Context) -> Message:
     """Send the histograms of `evaluate`. Masks add up the arrays of a query, but not of an evaluation."""
-    weights, schema = records.unpack(message.content.array_records["arrays"])
+    weights, schema = _receive(message, context)
     examples = _divide(context.node_config, context, schema).held_out
     scores = examples.count_scores(predicted(weights, examples.features, schema), schema)
     return Message(RecordDict({survey.SUMS: records.of({"scores": scores})}), reply_to=message)
@@ -81,6 +84,11 @@ def predicted(weights: records.Weights, inputs: Floats, schema: Schema) -> Float
     if not len(inputs):
         return np.zeros((0, len(schema.classes)) if schema.classes else 0)
     return model.probabilities(weights, inputs) if schema.classes else model.numbers(weights, inputs)
+
+
+def _receive(message: Message, context: Context) -> tuple[records.Weights, Schema]:
+    options.read(context.run_config, context.node_config)  # an older Hanse stops here, and says why
+    return records.unpack(message.content.array_records["arrays"])
 
 
 def _training_examples(context: Context, schema: Schema) -> tuple[training.Examples, list[int]]:
@@ -97,7 +105,7 @@ def _training_examples(context: Context, schema: Schema) -> tuple[training.Examp
 
 
 def _divide(node_config: Mapping[str, object], context: Context, schema: Schema) -> training.Division:
-    settings = Settings.of(context.run_config, node_config)
+    settings = options.read(context.run_config, node_config)
     return _divide_once(
         str(node_config["data"]), str(node_config.get("split-seed", 0)), settings, schema.to_json()
     )

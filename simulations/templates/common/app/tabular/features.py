@@ -11,6 +11,7 @@ from federation.tables.reading import Table
 from federation.tables.schema import Schema
 
 PERIODS = {"season": 365.2425, "weekday": 7, "time of day": 1}  # in days
+SHORT_CYCLES = ("weekday", "time of day")  # in the first year of a series, the season is a trend
 
 Term = tuple[str, npt.NDArray[Any], float, float]
 
@@ -40,6 +41,12 @@ def terms(table: Table, schema: Schema) -> Iterator[Term]:
                     1,
                 )
         yield f"{name} is a gap", np.isnan(days), 0, 1
+    for name in getattr(schema, "cycles", ()):  # the column of the setting `time`, since Hanse 0.11.0
+        days = schema.numbers_in(table, name)
+        for cycle in SHORT_CYCLES:
+            angles = 2 * np.pi * (days / PERIODS[cycle] % 1)
+            for wave in (np.sin, np.cos):
+                yield f"{name}, {cycle} ({wave.__name__})", np.nan_to_num(wave(angles)), 0, 1
 
 
 def matrix(table: Table, schema: Schema) -> Floats:

@@ -16,7 +16,7 @@ from federation.tables import measuring, reading, records, survey, usage
 from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
 
-from . import client_app, features, model
+from . import client_app, features, model, options
 
 app = ServerApp()
 COLUMNS = Path(__file__).parents[1] / "columns.json"  # if the app has this file, the edges are not asked
@@ -31,7 +31,7 @@ class Strategy(FedAvg):
 
     def __init__(self, answers: survey.Survey, config: Mapping[str, Any], test_set: str) -> None:
         super().__init__(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
-        self.answers, self.config, self.settings = answers, dict(config), Settings.of(config)
+        self.answers, self.config, self.settings = answers, dict(config), options.read(config)
         self.schema, self.test_set = answers.agreement.schema, test_set
         self.weights: records.Weights = {}
         self.reference: records.Weights = {}
@@ -56,6 +56,8 @@ class Strategy(FedAvg):
         if arrays[records.SCHEMA].numpy().size:
             self.weights, self.schema = records.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")
+        if options.are_on(self.config) or getattr(self.schema, "threshold", None):
+            self.schema = options.import_validation().apply_threshold(self.schema, self.settings)
         if self.config["first-model-is-reference"]:
             self.reference, self.weights = self.weights, {}
         self.weights = self.weights or self.new_weights()
@@ -150,7 +152,7 @@ class Strategy(FedAvg):
         if (sums := survey.total(replies)) and self.positive is not None:
             usage.note_joined_scores(self.use)
             metrics |= measuring.of_histograms(sums["scores"], self.schema, self.positive)
-        return MetricRecord(metrics) if metrics else None
+        return self.to_record(metrics) if metrics else None
 
     def evaluate_on_hub(self, server_round: int, arrays: ArrayRecord) -> MetricRecord | None:
         """Flower calls this before the first round, and after each."""
@@ -166,16 +168,21 @@ class Strategy(FedAvg):
         if self.positive is not None:
             scores = measuring.histograms(predictions, targets, self.schema)
             metrics |= measuring.of_histograms(scores, self.schema, self.positive)
+        return self.to_record(metrics)
+
+    def to_record(self, metrics: dict[str, Any]) -> MetricRecord:
+        if options.are_on(self.config):
+            metrics = options.import_validation().complete(metrics, self.settings)
         return MetricRecord(metrics)
 
     def test_table(self) -> reading.Table | None:
-        settings = dataclasses.replace(self.settings, label=self.schema.label, limits=limits.NONE)
+        settings = dataclasses.replace(Settings.of(self.config), label=self.schema.label, limits=limits.NONE)
         return client_app.table_at(self.test_set, settings) if self.test_set else None
 
 
 @app.main()
 def main(grid: Grid, context: Context) -> None:
-    answers = survey.ask(grid, Settings.of(context.run_config), COLUMNS)
+    answers = survey.ask(grid, options.read(context.run_config), COLUMNS)
     if answers.summaries:
         Path("found-columns.json").write_text(answers.agreement.schema.to_json())
     test_set = str(context.node_config.get("data", ""))  # spec.server.data
