@@ -93,7 +93,7 @@ test-torch:  ## run the tests that need torch, in a separate environment (about 
 
 # These tests use most of the libraries: the commands, a simulation, a model server and the client of Kubernetes.
 LIBRARY_TESTS := tests/unit/hanse/cli tests/unit/federation/api tests/unit/federation/flower tests/unit/test_flower_surface.py \
-	tests/loopback/test_model_server.py tests/loopback/test_failing_connections.py
+	tests/loopback/serving/test_model_server.py tests/loopback/agent/test_failing_connections.py
 # numpy 1 may give a big-endian average the other byte order.
 ONLY_WITH_THE_LOCK := test_an_average_is_flowers
 

@@ -4,7 +4,8 @@ Clusters run Linux. The commands and `hanse simulate` also run on a laptop, so e
 way for a system without Linux's own calls and without /proc. The functions ask for the call, not for the
 system's name, because sandboxes and old kernels lack some calls too.
 
-tests/process/test_without_linux.py runs a simulation on the second ways. Ruff refuses these calls elsewhere.
+tests/process/simulation/test_without_linux.py runs a simulation on the second ways. Ruff refuses these
+calls elsewhere.
 """
 
 from __future__ import annotations

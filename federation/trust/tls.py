@@ -15,7 +15,7 @@ children do not use gRPC and need no handlers.
 So is GRPC_VERBOSITY, unless the user has set it. Without it, gRPC writes a line to standard error for each
 connection that ends with GOAWAY. Hanse logs lost links itself.
 
-Source: grpc issues 28382 and 37305; tests/loopback/test_trust_tls.py tests both cases.
+Source: grpc issues 28382 and 37305; tests/loopback/trust/test_trust_tls.py tests both cases.
 
 Certificates from cert-manager therefore need `privateKey.algorithm: ECDSA`.
 """

@@ -25,7 +25,7 @@ from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import ROOT, Shell, blocks
 from tests.fakes import guests, release_files
-from tests.process import test_machine_service
+from tests.process.agent import test_machine_service
 from tools import conda
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]

@@ -1,6 +1,6 @@
 """An MLflow server for tests: the part of its HTTP interface that Hanse uses, with its limits and errors.
 
-tests/process/test_mlflow.py runs the same export against a real server.
+tests/process/monitoring/test_mlflow.py runs the same export against a real server.
 """
 
 from __future__ import annotations

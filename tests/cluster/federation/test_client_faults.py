@@ -51,7 +51,7 @@ def test_who_is_put_out_and_who_crashes_is_named_with_its_last_lines(clusters: C
     )
     cause, *log = put_out["message"].splitlines()
     assert cause.endswith("raise the limit of ephemeral-storage. It failed after 1 restart.")
-    # A real node can delete the log first. tests/loopback/test_refusals.py controls the order.
+    # A real node can delete the log first. tests/loopback/hub/test_refusals.py controls the order.
     assert "writes all rows" in log or not log
     assert (crashed["state"], crashed["reason"]) == ("Failed", "ClientExited")
     assert crashed["message"].startswith(

@@ -12,7 +12,7 @@ import pytest
 
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
-from tests.process import test_report
+from tests.process.pages import test_report
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 

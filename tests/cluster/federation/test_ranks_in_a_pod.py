@@ -7,7 +7,7 @@ import pytest
 from hanse.distribution import images
 from tests.cluster import conftest as cluster
 from tests.cluster.federation.trainings import Clusters, condition
-from tests.process import test_ranks
+from tests.process.clients import test_ranks
 
 pytestmark = [pytest.mark.cluster, pytest.mark.torch, pytest.mark.full]
 

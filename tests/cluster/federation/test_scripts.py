@@ -14,7 +14,7 @@ from tests.cluster.federation import test_machine, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.process import federations
 from tests.process import machines as sites
-from tests.process import test_scripts as scripts
+from tests.process.apps import test_scripts as scripts
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 

@@ -20,8 +20,10 @@ from tests.cluster.federation import conftest, test_machine, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.fakes import earlier_releases, guests, package_index, virtual_machines
 from tests.fakes.virtual_machines import VirtualMachine
-from tests.process import federations, test_machine_service, test_site_archive
+from tests.process import federations
 from tests.process import machines as sites
+from tests.process.agent import test_machine_service
+from tests.process.installation import test_site_archive
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3 * 3600)]
 

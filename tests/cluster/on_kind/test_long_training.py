@@ -27,7 +27,8 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, conditi
 from tests.cluster.on_kind import wiping
 from tests.cluster.on_kind.administrators import BY_CHART, BY_JOIN, Administrators, Release
 from tests.fakes import earlier_releases, guests, helm, package_index, release_files, resources
-from tests.process import federations, test_machine_service
+from tests.process import federations
+from tests.process.agent import test_machine_service
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 

@@ -1,1 +1,1 @@
-"""Drawn apps, and restarts at which something else differs. See tests/process/test_drawn_restarts.py."""
+"""Drawn apps, and restarts at which something else differs, for `resuming/test_drawn_restarts.py`."""

@@ -1,4 +1,4 @@
-"""The parts of a client with ranks that need no torch. tests/process/test_ranks.py runs real ranks."""
+"""The parts of a client with ranks that need no torch. tests/process/clients/test_ranks.py runs real ones."""
 
 from __future__ import annotations
 

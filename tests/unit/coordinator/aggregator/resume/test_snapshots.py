@@ -1,6 +1,6 @@
 """Which snapshots replace the replies, and what happens to spares when the volume runs short.
 
-tests/process/test_compaction.py and test_app_shapes.py restore them.
+tests/process/resuming/test_compaction.py and test_app_shapes.py restore them.
 """
 
 import contextlib

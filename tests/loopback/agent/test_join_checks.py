@@ -1,0 +1,129 @@
+"""What `hanse join` checks before it changes a cluster, with a real hub and a real API server."""
+
+from __future__ import annotations
+
+import base64
+import dataclasses
+import os
+import pathlib
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from federation.kube import client
+from federation.trust import identity as identities
+from hanse.api_server import kube_api
+from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
+from hanse.session.errors import Failed, Refused
+from hanse.session.session import Session
+from tests.fakes import certificates, running_hub, terminal
+from tests.loopback.agent import test_second_federation
+from tests.loopback.agent.test_memberships import ALSO_FOR_ZURICH, FOR_ZURICH, Edge
+
+hub, cluster = running_hub.hub, terminal.cluster
+pytestmark = pytest.mark.controlplane
+
+
+def request_for(hub: running_hub.LocalHub, token: int, name: str, namespace: str) -> joining.Request:
+    at = hub.endpoints
+    return joining.Request(
+        at.enrollment_address, hub.tokens[token].text, at.ca_pin, name, namespace=namespace, may_rename=True
+    )
+
+
+async def use_token(hub: running_hub.LocalHub, directory: pathlib.Path) -> None:
+    edge = Edge(hub, directory)
+    async with edge.running():
+        await edge.until_sessions(1)
+
+
+async def join(api: client.Client, request: joining.Request, **options: bool) -> None:
+    """No agent starts here, so a join that passes its checks fails after it has applied everything."""
+    await joining.join(Session().with_api(api), request, timeout=0.01, **options)
+
+
+async def test_a_rejected_token_installs_nothing_and_renames_no_member(api, hub, tmp_path) -> None:
+    await use_token(hub, tmp_path / "zurich")
+    used = request_for(hub, FOR_ZURICH, "zurich", "checked")
+    for request, cause in (
+        (used, "was used already"),
+        (request_for(hub, ALSO_FOR_ZURICH, "geneva", "checked"), "is for another cluster"),
+        (dataclasses.replace(used, token="hanse_abcdefgh." + "x" * 43), "no such join token"),
+    ):
+        with pytest.raises(Refused, match=f"^nothing was installed: .*{cause}"):
+            await join(api, request)
+    assert await kube_api.absent_is_none(api.get("Namespace", "checked")) is None
+
+    with pytest.raises(Failed, match="To remove what was installed, run `hanse leave -n checked`"):
+        await join(api, request_for(hub, 0, "basel", "checked"), skip_checks=True)
+    issued = certificates.Authority().client(identities.ClusterIdentity(certificates.TRUST_DOMAIN, "basel"))
+    metadata = {"name": edge_manifests.IDENTITY_SECRET, "namespace": "checked"}
+    data = {"tls.crt": base64.b64encode(issued.chain_pem).decode()}
+    await api.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data})
+    for request in (used, dataclasses.replace(used, only_invitation=True)):
+        with pytest.raises(Refused, match="was used already"):
+            await join(api, request)
+    assert (await installed.find(api, "checked")).cluster == "basel"
+
+    await api.delete("ConfigMap", edge_manifests.CONFIGURATION, "checked")
+    assert await installed.find(api, "checked") == installed.Installed(certified_name="basel")
+
+    session = Session().with_api(api)
+    await leaving.leave(session, "checked", await leaving.plan(session, "checked"), timeout=600)
+    assert await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, "checked")) is None
+
+
+async def test_a_site_can_repeat_its_own_command(hub, tmp_path) -> None:
+    await use_token(hub, tmp_path / "zurich")
+    for installation in (
+        installed.Installed({"cluster": "zurich"}),  # its agent has not stored the certificate yet
+        installed.Installed(certified_name="zurich"),  # its manifests were deleted
+        installed.Installed(
+            {"cluster": "basel"}, has_joined=True, certified_name="zurich"
+        ),  # a rename failed
+    ):
+        invitation = joining.invitation(request_for(hub, FOR_ZURICH, "zurich", "hanse"), installation)
+        assert await name_check.check(invitation, installation) == ""
+        assert joining.describe_rename(invitation, installation) == ""
+
+
+async def test_a_hub_that_does_not_answer_refuses_nothing() -> None:
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        address = f"127.0.0.1:{closed.getsockname()[1]}"
+        invitation = edge_manifests.Invitation(
+            address, "hanse_abcdefgh." + "x" * 43, "sha256:" + "a" * 64, "basel"
+        )
+        assert (await name_check.check(invitation)).startswith(f"no hub answers at {address}")
+
+
+def test_a_terminal_asks_before_a_rename_and_a_script_is_told(cluster: terminal.Terminal) -> None:
+    address = "127.0.0.1:1"
+    test_second_federation.join(cluster, address, "a", "renamed")
+    test_second_federation.become_member(cluster, "renamed")
+    command = ["join", address, "--token", "hanse_abcdefgh." + "y" * 43, "--name", "basel", "-n", "renamed"]
+    command += ["--apply", "--skip-checks", "--timeout", "1"]
+
+    keyboard, device = os.openpty()
+    with os.fdopen(keyboard, "wb", buffering=0) as typing, os.fdopen(device) as stdin:
+        typing.write(b"n\n")
+        argv = [sys.executable, "-m", "hanse.cli.main", *command, "--kubeconfig", str(cluster.kubeconfig)]
+        declined = subprocess.run(argv, stdin=stdin, capture_output=True, text=True, check=False)
+    assert declined.returncode == 2 and "Rename this edge?" in declined.stderr
+    assert cluster.do(lambda api: installed.find(api, "renamed")).cluster == "zurich"
+
+    assert 'It takes "zurich" offline' in " ".join(cluster.hanse(*command).stderr.split())
+    assert cluster.do(lambda api: installed.find(api, "renamed")).cluster == "basel"
+    assert cluster.hanse("leave", "-n", "renamed").exit_code == 0
+
+
+async def test_a_key_from_another_federation_does_not_skip_the_check(hub, tmp_path) -> None:
+    await use_token(hub, tmp_path / "zurich")
+    leftover = installed.Installed(certified_name="zurich", certified_pins=("sha256:" + "b" * 64,))
+    invitation = joining.invitation(request_for(hub, FOR_ZURICH, "zurich", "hanse"), leftover)
+    with pytest.raises(Refused, match="was used already"):
+        await name_check.check(invitation, leftover)
+    of_this_hub = dataclasses.replace(leftover, certified_pins=(hub.endpoints.ca_pin,))
+    assert await name_check.check(invitation, of_this_hub) == ""
