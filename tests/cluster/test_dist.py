@@ -25,12 +25,12 @@ from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import ROOT, Shell, blocks
 from tests.fakes import guests, release_files
-from tests.process.agent import test_machine_service
+from tests.process.agent import service_guests
 from tools import conda
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
-place = test_machine_service.place
+place = service_guests.place
 
 LAB = f"dist-{CHECKOUT}"
 BY_MANIFEST, BY_CHART, MACHINE = "budapest", "cleveland", "zurich"

@@ -7,27 +7,26 @@ unpacked from Debian packages, and nothing is installed.
 from __future__ import annotations
 
 import json
-import os
-import platform
 import re
-import subprocess
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
-from hanse.distribution import cache, images
-from hanse.distribution.images import archive, with_docker
+from hanse.distribution import images
+from hanse.distribution.images import with_docker
 from hanse.distribution.images.targets import ENVIRONMENT
-from hanse.lab import choose, hosttools, interface, programs, releases
+from hanse.lab import programs
+from tests.cluster import recipe_tools
+from tests.cluster.recipe_tools import PYTHON_BASE, debian, run
+
+tools = recipe_tools.tools
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs" / "reference" / "details" / "packages.md"
 DOCKERFILE = ROOT / "manifests" / "images" / "Dockerfile"
-CACHE = cache.directory(os.environ) / "tests"
-TOOLS = [releases.HostTools(name, (name,)) for name in ("buildah", "mmdebstrap")]
 
 CHECK = """
 import ctypes.util, getpass, os
@@ -35,29 +34,6 @@ import edge_agent.client.app, openslide
 
 print(os.getuid(), getpass.getuser(), ctypes.util.find_library("openslide"), openslide.__library_version__[0])
 """
-
-PYTHON_BASE = """\
-# Stands in for python:3.11-slim-bookworm. The machine's indexes may have certificates that only it trusts.
-FROM debian:bookworm-slim
-RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates python3-venv && \\
-    python3 -m venv /usr/local
-COPY roots.crt /usr/local/share/roots.crt
-ENV PATH=/usr/local/bin:/usr/sbin:/usr/bin PIP_CERT=/usr/local/share/roots.crt
-"""
-
-
-def run(*command: object) -> str:
-    done = subprocess.run(list(map(str, command)), capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout[-2000:] + done.stderr[-2000:]
-    return done.stdout.strip()
-
-
-@pytest.fixture
-def tools(machine: choose.Machine) -> dict[str, Path]:
-    if reason := machine[interface.Provider.BARE]:
-        pytest.skip(f"it runs containers: {reason}")
-    with cache.locked(CACHE, "tools", print):
-        return hosttools.unpack(TOOLS, CACHE, print)
 
 
 @pytest.fixture
@@ -76,28 +52,6 @@ def buildah(tools: dict[str, Path], tmp_path: Path) -> Iterator[Callable[..., st
     yield call
     call("rm", "--all")
     call("rmi", "--all", "--force")
-
-
-def debian(mmdebstrap: Path, place: Path) -> Path:
-    """Return an archive with a minimal Debian as `debian:bookworm-slim`. It stays in the cache."""
-    kept, file = CACHE / "debian-bookworm.tar", place / "debian.tar"
-    if not kept.exists():
-        sources = [*Path("/etc/apt").glob("sources.list"), *Path("/etc/apt/sources.list.d").glob("debian.*")]
-        if platform.freedesktop_os_release()["ID"] != "debian":
-            sources = []  # mmdebstrap then takes Debian's own mirror
-        run(mmdebstrap, "--variant=apt", "--include=passwd", "bookworm", file, *sources)
-        image = archive.Image(
-            reference="localhost/debian:bookworm-slim",
-            layers=(archive.LayerFile(file, archive.file_digest(file), file.stat().st_size, "Debian"),),
-            architecture=programs.architecture(),
-            entrypoint=(),
-            environment={"PATH": hosttools.SYSTEM_PATH},
-            user="0",
-            labels={},
-        )
-        with cache.new_file(kept) as partial:
-            archive.write([image], partial)
-    return kept
 
 
 @pytest.mark.promise("Five lines add a system library to Hanse's image")

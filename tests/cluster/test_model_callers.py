@@ -15,7 +15,7 @@ from federation.runtime import pods
 from federation.serving import server_objects
 from tests.cluster import labs
 from tests.fakes import client_pods
-from tests.unit.federation.wire import test_served_models as models
+from tests.unit.federation.wire import served_model_values as models
 
 pytestmark = pytest.mark.full
 

@@ -13,7 +13,7 @@ import pytest
 from federation.api import queues
 from hanse.lab import choose, programs
 from tests.cluster import kueue
-from tests.cluster.federation import conftest, counting, test_private, trainings
+from tests.cluster.federation import conftest, counting, private_tables, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster
 from tests.fakes import private_data
 from tests.programs import KUEUE
@@ -135,7 +135,7 @@ def test_an_urgent_training_preempts_an_aggregator_and_gets_its_clients_quota(cl
 
 
 def test_the_copies_of_a_private_training_get_and_lose_their_quota_together(clusters: Clusters) -> None:
-    name, team = test_private.NAME, trainings.NAMESPACE
+    name, team = private_tables.NAME, trainings.NAMESPACE
     selector = ("-l", f"hanse.dev/training={name}")
 
     def kubectl(*arguments: str) -> str:
@@ -149,10 +149,10 @@ def test_the_copies_of_a_private_training_get_and_lose_their_quota_together(clus
         return clusters.get(EDGE, "pods", "hanse", *selector, "--field-selector=status.phase=Running")
 
     clusters.apply(EDGE, *kueue.queue(name, "hanse", {"pods": 1}))
-    test_private.declare(clusters, name, test_private.TABLE | {"until": "/tmp/let-go"})
+    private_tables.declare(clusters, name, private_tables.TABLE | {"until": "/tmp/let-go"})
     patch = [{"op": "add", "path": "/spec/rules/0/queue", "value": {"name": name}}]
     assert kubectl("patch", "edgepolicy", name, "--type=json", "-p", json.dumps(patch))
-    test_private.train(clusters, name)
+    private_tables.train(clusters, name)
     until_queued(clusters, name, team, "quota for pods")
     assert not kubectl("get", "pods", *selector)
 

@@ -13,38 +13,13 @@ import numpy as np
 import pytest
 
 from tests.scenarios import actors, apps
+from tests.scenarios.masked_trainer import MASKED, MASKED_TRAINER, PRIVATE, RELEASE
 
 pytestmark = [pytest.mark.linux, pytest.mark.usefixtures("forks")]
-
-RELEASE = {"arrays": ["weights"], "replyIntervalSeconds": 0, "metrics": "EachRound"}
 PLAIN = actors.Protection(values=2_200_000)  # from 8 MiB on, sent models go into files too
 FILTERED = actors.Protection(
     rule={"release": RELEASE}, training={"privacy": {"differentialPrivacy": {"epsilon": "1"}}}
 )
-MASKED = actors.Protection(
-    rule={"release": RELEASE, "privacy": {"secureAggregation": {"knownMembers": 3}}},
-    training={"privacy": {"secureAggregation": "Required"}},
-    edges=3,
-)
-PRIVATE = actors.Protection(
-    rule={"release": RELEASE | {"metrics": "Never", "epsilon": "4.377178", "clipNorm": "0.5"}},
-    dataset={
-        "privacy": {
-            "recordKey": "person",
-            "parts": 2,
-            "epsilon": "20",
-            "replyTime": "WhenReady",
-            "turnSeconds": 600,
-        }
-    },
-)
-"""By dp-accounting, that epsilon pays for one sum whose noise equals its sensitivity."""
-MASKED_TRAINER = dataclasses.replace(
-    MASKED,
-    rule={**PRIVATE.rule, "privacy": {**MASKED.rule["privacy"], "trainer": "Reviewed"}},
-    dataset=PRIVATE.dataset,
-)
-"""DP-SGD under secure aggregation."""
 SMALL = actors.Protection(edges=1, values=10_000)
 ROUNDS = 5
 

@@ -10,11 +10,11 @@ import pytest
 
 from edge_agent.policy.privacy import budget
 from tests.fakes import earlier_releases, owned_edge
-from tests.scenarios import actors, test_lifecycles
+from tests.scenarios import actors, masked_trainer
 
 pytestmark = [pytest.mark.linux, pytest.mark.slow, pytest.mark.usefixtures("forks")]
 
-UNSHARED = test_lifecycles.MASKED_TRAINER
+UNSHARED = masked_trainer.MASKED_TRAINER
 RELEASE = UNSHARED.rule["release"] | {"maximumArrayBytes": "8Mi"}
 SHARED = dataclasses.replace(
     UNSHARED,

@@ -7,7 +7,7 @@ import types
 import pytest
 
 from coordinator.operator.model_services.planning import ballots
-from tests.sequences import ballot_search, test_sequences
+from tests.sequences import ballot_search, run_length
 from tests.sequences.ballot_search import Bound
 
 PAIR, TRIO = ("current", "current"), ("current", "current", "current")
@@ -23,7 +23,7 @@ LARGE_BOUNDS = [
     *(Bound(kinds, 2, 1, 0) for kinds in (BEHIND, NEW, ("private", "older"))),
     *(Bound(("current", "behind", kind), 1, 1, 1) for kind in ("current", "new", "private", "older")),
 ]
-BOUNDS = LARGE_BOUNDS if test_sequences.SEQUENCES >= 1000 else SMALL_BOUNDS
+BOUNDS = LARGE_BOUNDS if run_length.SEQUENCES >= 1000 else SMALL_BOUNDS
 
 
 @pytest.mark.promise("One rule decides which model is served, whichever edges are away, stuck or private")

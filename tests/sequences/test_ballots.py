@@ -8,12 +8,12 @@ from coordinator.operator.model_services import accepted_records, evaluation_run
 from coordinator.operator.model_services.planning import ballots
 from federation.api import meta
 from hanse.hub import retraining
-from tests.sequences import test_nightly_serving, test_sequences
+from tests.sequences import nightly_federation, run_length
+from tests.sequences.nightly_federation import Federation
 from tests.sequences.serving import HUB, NAME, TEAM, TRAINING
-from tests.sequences.test_nightly_serving import Federation
 
-_only_errors_are_logged = test_sequences._only_errors_are_logged
-federation = test_nightly_serving.federation
+_only_errors_are_logged = run_length._only_errors_are_logged
+federation = nightly_federation.federation
 
 
 def read_entry(federation: Federation, name: str) -> dict:
@@ -191,7 +191,7 @@ def test_a_bad_night_does_not_discard_a_good_version_that_is_still_undecided(
         world.edges[name].is_cut_off = True
     federation.train(0.95, seconds=12)
     if "basel" in away:
-        federation.skip(test_nightly_serving.DAY_SECONDS)
+        federation.skip(nightly_federation.DAY_SECONDS)
     federation.train(0.6, seconds=6)
     for name in away:
         world.edges[name].is_cut_off = False

@@ -1,27 +1,13 @@
 """The laws of `tests.sequences.laws` hold for any sequence of operations."""
 
-import logging
-import os
-
 import hypothesis
 import pytest
-import structlog
 from hypothesis import stateful
 
-from tests.sequences import machine
+from tests.sequences import machine, run_length
+from tests.sequences.run_length import SEQUENCES, STEPS
 
-SEQUENCES = int(os.environ.get("HANSE_TEST_SEQUENCES", "15"))
-STEPS = 12
-IS_LONG_RUN = "HANSE_TEST_SEQUENCES" in os.environ
-
-
-@pytest.fixture(autouse=True)
-def _only_errors_are_logged():
-    """Printing the logs would take most of the time."""
-    before = structlog.get_config()["wrapper_class"]
-    structlog.configure(wrapper_class=structlog.make_filtering_bound_logger(logging.ERROR))
-    yield
-    structlog.configure(wrapper_class=before)
+_only_errors_are_logged = run_length._only_errors_are_logged
 
 
 @pytest.mark.promise("A training's status is true, and nothing is lost, whatever happens to it over time")

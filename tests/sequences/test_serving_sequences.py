@@ -14,10 +14,10 @@ from coordinator.operator.model_services import evaluation_runs
 from coordinator.operator.model_services.planning import ballots
 from edge_agent.agent.serving import model_servers
 from federation.api import conditions
-from tests.sequences import clock, models, serving, test_sequences
+from tests.sequences import clock, models, run_length, serving
 from tests.sequences.serving import HUB
 
-_only_errors_are_logged = test_sequences._only_errors_are_logged
+_only_errors_are_logged = run_length._only_errors_are_logged
 
 SETTLED_SECONDS = 90
 SECONDS = st.sampled_from([SETTLED_SECONDS, 1, 8])
@@ -173,14 +173,14 @@ class Service(stateful.RuleBasedStateMachine):
         self.world.prune()
 
 
-@pytest.mark.timeout(600 + 5 * test_sequences.SEQUENCES)
+@pytest.mark.timeout(600 + 5 * run_length.SEQUENCES)
 def test_the_invariants_of_serving_hold_for_randomized_sequences() -> None:
     settings = hypothesis.settings(
-        max_examples=max(test_sequences.SEQUENCES // 3, 1),
-        stateful_step_count=test_sequences.STEPS,
+        max_examples=max(run_length.SEQUENCES // 3, 1),
+        stateful_step_count=run_length.STEPS,
         suppress_health_check=list(hypothesis.HealthCheck),
     )
-    machine = Service if test_sequences.IS_LONG_RUN else hypothesis.seed(0)(lambda: Service())
+    machine = Service if run_length.IS_LONG_RUN else hypothesis.seed(0)(lambda: Service())
     stateful.run_state_machine_as_test(machine, settings=settings)
 
 

@@ -10,7 +10,7 @@ import pytest
 
 from hanse.simulation.clusters import federation
 from tests.cluster.conftest import print_step
-from tests.cluster.federation import test_packages, trainings
+from tests.cluster.federation import packaged_app, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually
 from tests.process import federations, masked
 
@@ -156,7 +156,7 @@ def test_only_the_accepted_model_answers_after_a_withdrawal_and_a_retry(clusters
         train_with_a_withdrawal(clusters, hospital)
         rollout = {"metric": "score", "mode": "Max"}
         spec = {"model": {"training": NAME}, "hub": False, "clusters": {}, "rollout": rollout}
-        clusters.apply(HUB, test_packages.resource("ModelService", NAME, spec))
+        clusters.apply(HUB, packaged_app.resource("ModelService", NAME, spec))
         await_good_answers(clusters, "Serving")
 
         clusters.change(NAME, {"spec": {"app": {"runConfig": {"step": -1.0, "rounds": 1}}}})

@@ -22,15 +22,15 @@ from hanse.lab.bare import layout
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
-from tests.cluster.federation import test_model_versions as versions
-from tests.cluster.federation import test_nightly, test_packages, trainings
-from tests.cluster.federation.test_model_versions import NAME
+from tests.cluster.federation import nightly_app, packaged_app, trainings
+from tests.cluster.federation import versioned_services as versions
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, of_cluster
+from tests.cluster.federation.versioned_services import NAME
 from tests.fakes import earlier_releases
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
 
-UPGRADED, OLDER = EDGES = test_nightly.EDGES
+UPGRADED, OLDER = EDGES = nightly_app.EDGES
 PLACES = (HUB, *EDGES)
 BAD_VERSION = "1-3"
 
@@ -85,11 +85,11 @@ def await_rejections(clusters: Clusters) -> None:
 
 def test_an_upgrade_continues_an_open_ballot_and_changes_no_pod(clusters: Clusters) -> None:
     export_data(clusters, step=1)
-    app = {"client_app": test_nightly.CLIENT_APP, "server_app": versions.SERVER_APP}
+    app = {"client_app": nightly_app.CLIENT_APP, "server_app": versions.SERVER_APP}
     clusters.train(
         NAME, rounds=1, retrainPolicy="OnChange", model={"keepRounds": 1}, pyproject=versions.PYPROJECT, **app
     )
-    clusters.apply(HUB, test_packages.resource("ModelService", NAME, test_nightly.SERVICE))
+    clusters.apply(HUB, packaged_app.resource("ModelService", NAME, nightly_app.SERVICE))
     versions.await_status(clusters, "Serving", "1", EDGES)
 
     # The pin delays the ballot until the older edge, which the training needs, can go offline.
@@ -129,7 +129,7 @@ def test_a_bad_night_serves_nowhere_even_after_a_restart_and_a_recreation(cluste
             lambda edge=edge: versions.AT_EDGE not in clusters.kubectl(edge, "get", "pvc", "-n", "hanse"),
             f"{edge} to delete its models",
         )
-    clusters.apply(HUB, test_packages.resource("ModelService", NAME, test_nightly.SERVICE))
+    clusters.apply(HUB, packaged_app.resource("ModelService", NAME, nightly_app.SERVICE))
     await_service(
         clusters, lambda status: [entry.get("version") for entry in status.get("clusters", ())] == ["1-2"] * 2
     )

@@ -12,7 +12,7 @@ import pytest
 
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
-from tests.process.pages import test_report
+from tests.process.pages import reported_app
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
@@ -31,7 +31,7 @@ def report(clusters: Clusters, file: Path, *options: str) -> str:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     print(done.stderr, done.stdout, clusters.kubectl(HUB, "get", "ft", "-n", NAMESPACE, "-o", "wide"))
     assert done.returncode == 0
-    return test_report.words(file).partition("Is federating worth it?")[2].partition(" Result ")[0]
+    return reported_app.words(file).partition("Is federating worth it?")[2].partition(" Result ")[0]
 
 
 @pytest.mark.promise("An owner's rules decide whether its own model is made and sent to other clusters")
@@ -45,7 +45,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
         clusters.offer(edge, NAME, {"mean": 3, "truth": truth, "rows": 10}, rules=[rules[edge]])
     declared = json.dumps({"spec": {"declare": {"examples": 10}}})
     clusters.kubectl(second, "patch", "edgedataset", NAME, "-n", "hanse", "--type=merge", "-p", declared)
-    clusters.train(NAME, client_app=test_report.CLIENT_APP, run_config={"wait-for": 2})
+    clusters.train(NAME, client_app=reported_app.CLIENT_APP, run_config={"wait-for": 2})
     assert clusters.until(NAME, trainings.over)["phase"] == "Completed"
 
     assert re.search(r"--compare .*` asks the owners for one", report(clusters, tmp_path / "plain.html"))

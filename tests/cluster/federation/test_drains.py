@@ -12,7 +12,7 @@ import pytest
 from hanse.lab.bare import provider
 from tests.cluster import attached_disks, labs
 from tests.cluster.conftest import print_step
-from tests.cluster.federation import conftest, counting, probes, projects, test_packages, upheavals
+from tests.cluster.federation import conftest, counting, packaged_app, probes, projects, upheavals
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually
 from tests.fakes import package_index
 from tests.process import federations
@@ -20,7 +20,7 @@ from tests.process import federations
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3600)]
 
 EDGE = "budapest"
-TRAINING, SERVED, SERVICE, CALLERS = "drains", test_packages.NAME, "echo", "callers"
+TRAINING, SERVED, SERVICE, CALLERS = "drains", packaged_app.NAME, "echo", "callers"
 NODES = ((HUB, HUB), (HUB, f"{HUB}.second"), (EDGE, EDGE), (EDGE, f"{EDGE}.second"))
 ROUNDS = len(NODES) + 2
 SERVERS = {HUB: (NAMESPACE, SERVICE), EDGE: ("hanse", f"model-{NAMESPACE}-{SERVICE}")}
@@ -66,7 +66,7 @@ def simulate(directory: Path) -> str:
 def serve_a_model(clusters: Clusters, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Train an app that brings a package and a file. Serve it with two pods at the hub and at the edge."""
     clusters.offer(EDGE, SERVED, rules=[{"name": "all", "datasets": [SERVED], "serve": "Allow"}])
-    test_packages.write_app(directory, 1)
+    packaged_app.write_app(directory, 1)
     with package_index.running() as index, monkeypatch.context() as patch:
         index.add("brought")
         for name, value in index.variables(directory / "cache").items():
@@ -82,7 +82,7 @@ def serve_a_model(clusters: Clusters, directory: Path, monkeypatch: pytest.Monke
         "allowedNamespaces": [CALLERS],
         "clusters": {},
     }
-    clusters.apply(HUB, test_packages.resource("ModelService", SERVICE, spec))
+    clusters.apply(HUB, packaged_app.resource("ModelService", SERVICE, spec))
 
 
 def await_answer(clusters: Clusters, cluster: labs.Cluster) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.cluster.federation import editing, test_teams
+from tests.cluster.federation import editing, team_setup
 from tests.cluster.federation.trainings import HUB, Clusters, hanse
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
@@ -18,7 +18,7 @@ RELEASE = {"arrays": ["*"], "maximumArrayBytes": "1000", "replyIntervalSeconds":
 
 
 def kubeconfig_of_a_member(clusters: Clusters, directory: Path) -> Path:
-    path = test_teams.set_up_team(clusters, TEAM, directory)
+    path = team_setup.set_up_team(clusters, TEAM, directory)
     config = yaml.safe_load(path.read_text())
     config["contexts"][0]["context"]["namespace"] = TEAM
     path.write_text(yaml.safe_dump(config))

@@ -12,12 +12,12 @@ import pytest
 
 from hanse.lab.bare import layout, provider
 from tests.cluster import labs, searching
-from tests.cluster.federation import counting, probes, smuggling, test_deaths, trainings
+from tests.cluster.federation import counting, killed_trainings, probes, smuggling, trainings
 from tests.cluster.federation.faults import Injector
 from tests.cluster.federation.trainings import HUB, Clusters, Manifest
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
-reference = test_deaths.reference
+reference = killed_trainings.reference
 
 GUARDED, CONTROL = "smuggling-guarded", "smuggling-control"
 ROWS = {GUARDED: smuggling.new_rows(), CONTROL: smuggling.new_rows()}
@@ -154,15 +154,15 @@ def replace_agent_pod(injector: Injector) -> None:
 def test_model_and_audit_log_outlive_the_gate(clusters: Clusters, reference: Manifest) -> None:
     name, edges = "gate-hit", clusters.edges[:2]
     owner = clusters.lab.kubeconfig(edges[0])
-    test_deaths.train(clusters, name, edges, held_count=2)
-    test_deaths.inject_faults(clusters, name, [Injector.gate_process, replace_agent_pod])
-    assert test_deaths.outcome(clusters.ended(name), edges) == reference
+    killed_trainings.train(clusters, name, edges, held_count=2)
+    killed_trainings.inject_faults(clusters, name, [Injector.gate_process, replace_agent_pod])
+    assert killed_trainings.outcome(clusters.ended(name), edges) == reference
     clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
     try:
         assert "the audit log stays on PVC hanse-gate" in trainings.hanse("leave", kubeconfig=owner)
         (claim,) = clusters.get(edges[0], "pvc", "hanse", "--field-selector=metadata.name=hanse-gate")
         head = json.loads(claim["metadata"]["annotations"]["hanse.dev/audit-head"])
-        assert head["sequence"] >= 2 * test_deaths.ROUNDS, "the replies of two trainings"
+        assert head["sequence"] >= 2 * killed_trainings.ROUNDS, "the replies of two trainings"
         assert name in trainings.hanse("audit", "show", kubeconfig=owner)
         assert "contain the published head" in trainings.hanse("audit", "verify", kubeconfig=owner)
     finally:

@@ -23,20 +23,25 @@ from hanse.lab.bare import layout
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
-from tests.cluster.federation import probes, test_packages, trainings
-from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually, of_cluster
+from tests.cluster.federation import packaged_app, trainings
+from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, of_cluster
+from tests.cluster.federation.versioned_services import (
+    INSTALL,
+    NAME,
+    PYPROJECT,
+    SERVER_APP,
+    await_answer,
+    await_status,
+    check_no_failure,
+    read_answers,
+    read_service,
+    start_requests,
+)
 from tests.fakes import earlier_releases
-from tests.process import federations
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
-
-NAME = "risk"
-AT_EDGE = f"model-{NAMESPACE}-{NAME}"
 FIRST, SECOND, LATE = EDGES = ("aalborg", "bremen", "calais")
 CERTIFICATE_SECONDS = 120
-
-PYPROJECT = federations.PYPROJECT + 'scale = 1.0\n\n[tool.hanse]\npredictor = "tiny.client_app:load"\n'
-SERVER_APP = federations.SERVER_APP.replace("(4, 3)", "1_000_000")
 CLIENT_APP = """
 from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
@@ -68,28 +73,6 @@ def load(arrays, run_config):
 """
 """A model answers, and scores, rounds * scale + OFFSET."""
 
-ASK = """
-import json, sys, time, urllib.request
-body = json.dumps({"inputs": [{"name": "x", "shape": [1], "datatype": "FP64", "data": [1]}]}).encode()
-while True:
-    try:
-        answer = json.load(urllib.request.urlopen(sys.argv[1], body, timeout=30))
-        print(answer["model_version"], answer["outputs"][0]["data"][0], flush=True)
-    except Exception as error:
-        print("failed", repr(error), flush=True)
-    time.sleep(0.2)
-"""
-INSTALL = """
-import asyncio, sys
-from hanse.distribution import images
-from hanse.lab import choose
-from hanse.simulation.clusters import engine, federation
-lab, edges = choose.lab(sys.argv[1]), sys.argv[2:]
-lab.load([images.together(images.build(engine.TARGETS, print))], ["hub", *edges])
-asyncio.run(federation.Federation(lab, print).install_hub())
-asyncio.run(federation.Federation(lab, print).join_all(edges))
-"""
-
 
 @pytest.fixture(scope="module")
 def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterator[Clusters]:
@@ -107,61 +90,8 @@ def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterat
         lab.down(cluster.print_step)
 
 
-def read_service(clusters: Clusters) -> dict:
-    return clusters.get(HUB, "modelservices", NAMESPACE)[0].get("status") or {}
-
-
-def await_status(clusters: Clusters, reason: str, version: str, edges: tuple[str, ...]) -> None:
-    def is_reached() -> bool:
-        status = read_service(clusters)
-        serving = tuple(entry["name"] for entry in status.get("clusters", ()) if entry["state"] == "Serving")
-        shown = condition(status, "Ready").get("reason"), status.get("versions"), serving
-        return shown == (reason, version, edges)
-
-    eventually(is_reached, lambda: str(read_service(clusters)))
-    cluster.print_step(NAME, f"{reason}, version {version} at {edges}")
-
-
 def offer(clusters: Clusters, edge: str) -> None:
     clusters.offer(edge, NAME, rules=[{"name": "all", "datasets": [NAME], "serve": "Allow"}])
-
-
-def start_requests(clusters: Clusters, place: str) -> None:
-    namespace, name = (NAMESPACE, NAME) if place == HUB else ("hanse", AT_EDGE)
-    address = clusters.kubectl(
-        place, "get", "service", name, "-n", namespace, "-o=jsonpath={.spec.clusterIP}"
-    )
-    command = ["python3", "-c", ASK, f"http://{address}/v2/models/{NAME}/infer"]
-    container = {"name": "ask", "image": probes.image_on(clusters, place), "command": command}
-    ward = {"name": "ward", "labels": {"hanse.dev/asks-models": "true"}}
-    clusters.apply(place, {"apiVersion": "v1", "kind": "Namespace", "metadata": ward})
-    eventually(lambda: clusters.get(place, "serviceaccounts", "ward"), "the namespace's account")
-    metadata = {"name": "ask", "namespace": "ward"}
-    clusters.apply(
-        place, {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"containers": [container]}}
-    )
-
-
-def read_answers(clusters: Clusters, place: str) -> list[str]:
-    return clusters.kubectl(place, "logs", "ask", "-n", "ward", check=False).splitlines()
-
-
-def await_answer(clusters: Clusters, answer: str, *places: str) -> None:
-    def have_it() -> bool:
-        return all(read_answers(clusters, place)[-3:] == [answer] * 3 for place in places)
-
-    eventually(have_it, lambda: str({place: read_answers(clusters, place)[-3:] for place in places}))
-    cluster.print_step(NAME, f"{places} answer {answer}")
-
-
-def check_no_failure(clusters: Clusters, *places: str) -> None:
-    for place in places:
-        answers = read_answers(clusters, place)
-        while answers[0].startswith("failed"):  # a new pod has no network in its first second
-            del answers[0]
-        failures = [answer for answer in answers if answer.startswith("failed")]
-        cluster.print_step(place, f"{len(failures)} of {len(answers)} requests failed")
-        assert not failures, place
 
 
 def train_again(clusters: Clusters, *, rounds: int, scale: float, offset: int) -> None:
@@ -184,7 +114,7 @@ def test_an_upgrade_corrects_a_wrong_copy_and_loses_no_request(clusters: Cluster
     )
     spec = {"model": {"training": NAME}, "clusters": {}, "rollout": {"metric": "score", "mode": "Max"}}
     spec |= {"allowedNamespaces": ["ward"], "resources": {"requests": {"cpu": "50m"}}}
-    clusters.apply(HUB, test_packages.resource("ModelService", NAME, spec))
+    clusters.apply(HUB, packaged_app.resource("ModelService", NAME, spec))
     await_status(clusters, "Serving", "2", (FIRST,))
     train_again(clusters, rounds=3, scale=0.25, offset=0)
     await_status(clusters, "KeptOlderVersion", "2", (FIRST,))

@@ -11,7 +11,7 @@ import yaml
 
 from federation.apps import flower_versions
 from tests.cluster.federation import counting, killing, trainings
-from tests.cluster.federation.test_packages import resource
+from tests.cluster.federation.packaged_app import resource
 from tests.cluster.federation.trainings import HUB, NAMESPACE, eventually
 from tests.fakes import other_flowers, package_index
 from tests.process import federations

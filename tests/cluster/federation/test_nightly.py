@@ -23,58 +23,16 @@ from hanse.lab.bare import layout
 from hanse.simulation.clusters import engine, federation
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
-from tests.cluster.federation import test_model_versions as versions
-from tests.cluster.federation import test_packages
-from tests.cluster.federation.test_model_versions import NAME
+from tests.cluster.federation import packaged_app
+from tests.cluster.federation import versioned_services as versions
+from tests.cluster.federation.nightly_app import CLIENT_APP, CURRENT, EDGES, OLDER, SERVICE
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, of_cluster
+from tests.cluster.federation.versioned_services import NAME
 from tests.fakes import earlier_releases
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
-
-CURRENT, OLDER = EDGES = ("aalborg", "bremen")
 PLACES = (HUB, *EDGES)
 CRON_JOB = Path(__file__).resolve().parents[3] / "manifests/gitops/jobs/retrain-weekly.yaml"
-SERVICE = {
-    "model": {"training": NAME},
-    "clusters": {},
-    "rollout": {"metric": "score", "mode": "Max"},
-    "allowedNamespaces": ["ward"],
-    "resources": {"requests": {"cpu": "50m"}},
-}
-
-CLIENT_APP = """
-import json, pathlib
-from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
-from flwr.clientapp import ClientApp
-
-app = ClientApp()
-
-
-def read_night():
-    return json.loads(pathlib.Path("/data/night.json").read_text())
-
-
-@app.train()
-def train(message, context):
-    if read_night()["fails"] and message.content["config"]["server-round"] == 2:
-        raise ValueError("tonight's export is broken")
-    step = read_night()["step"]
-    arrays = {name: Array(array.numpy() + step) for name, array in message.content["arrays"].items()}
-    metrics = MetricRecord({"num-examples": 1})
-    return Message(RecordDict({"arrays": ArrayRecord(arrays), "metrics": metrics}), reply_to=message)
-
-
-@app.evaluate()
-def evaluate(message, context):
-    score = float(message.content["arrays"]["weights"].numpy()[-1]) * context.run_config["scale"]
-    metrics = MetricRecord({"score": score - read_night()["drift"], "num-examples": 1})
-    return Message(RecordDict({"metrics": metrics}), reply_to=message)
-
-
-def load(arrays, run_config):
-    return lambda inputs: {"y": inputs["x"] * float(arrays["weights"][-1]) * run_config["scale"]}
-"""
-"""Each round adds the night's step to the weights. The night's drift lowers the score of every model."""
 
 JOIN = """
 import asyncio, sys
@@ -151,7 +109,7 @@ def test_a_better_version_takes_over_although_its_stored_metric_is_worse(cluster
     export_data(clusters, drift=0)
     app = {"client_app": CLIENT_APP, "server_app": versions.SERVER_APP, "pyproject": versions.PYPROJECT}
     clusters.train(NAME, rounds=2, retrainPolicy="OnChange", model={"keepRounds": 1}, **app)
-    clusters.apply(HUB, test_packages.resource("ModelService", NAME, SERVICE))
+    clusters.apply(HUB, packaged_app.resource("ModelService", NAME, SERVICE))
     install_cron_job(clusters)
     versions.await_status(clusters, "Serving", "2", EDGES)
     for place in PLACES:
@@ -173,7 +131,7 @@ def test_a_bad_version_serves_nowhere_even_after_a_recreation(clusters: Clusters
     clusters.kubectl(HUB, "delete", "modelservice", NAME, "-n", NAMESPACE)
     for place in PLACES:
         clusters.kubectl(place, "delete", "pod", "ask", "-n", "ward", "--grace-period=1")
-    clusters.apply(HUB, test_packages.resource("ModelService", NAME, SERVICE))
+    clusters.apply(HUB, packaged_app.resource("ModelService", NAME, SERVICE))
     versions.await_status(clusters, "KeptOlderVersion", "2-2", EDGES)
     for place in PLACES:
         versions.start_requests(clusters, place)

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 import pytest
 
-from tests.cluster.federation import counting, test_deaths
+from tests.cluster.federation import counting, killed_trainings
 from tests.cluster.federation.trainings import Clusters, Manifest, eventually
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-reference = test_deaths.reference
+reference = killed_trainings.reference
 
 
 def test_each_edit_replaces_the_pod_in_the_same_round(clusters: Clusters, reference: Manifest) -> None:
     name, edges, edge = "edited", clusters.edges[:2], clusters.edges[0]
     client = counting.Victim(clusters, edge, name)
-    test_deaths.train(clusters, name, edges, held_count=1)
-    test_deaths.works_on(client, test_deaths.FIRST, "the start")
+    killed_trainings.train(clusters, name, edges, held_count=1)
+    killed_trainings.works_on(client, killed_trainings.FIRST, "the start")
 
     def edit(**changes: object) -> Manifest:
         before = client.uid()
-        clusters.offer(edge, name, {f"held-{test_deaths.FIRST}": True}, **changes)
+        clusters.offer(edge, name, {f"held-{killed_trainings.FIRST}": True}, **changes)
         eventually(lambda: client.uid() not in ("", before), f"new pod after {changes}")
-        test_deaths.works_on(client, test_deaths.FIRST, str(changes))
+        killed_trainings.works_on(client, killed_trainings.FIRST, str(changes))
         return client.pod()["spec"]
 
     metadata = {"name": "corrected", "namespace": "hanse"}
@@ -36,4 +36,4 @@ def test_each_edit_replaces_the_pod_in_the_same_round(clusters: Clusters, refere
     assert container["resources"]["limits"]["memory"] == "700Mi"
 
     clusters.release(name, [edge])
-    assert test_deaths.outcome(clusters.ended(name), edges) == reference
+    assert killed_trainings.outcome(clusters.ended(name), edges) == reference

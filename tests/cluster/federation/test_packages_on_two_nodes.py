@@ -12,13 +12,13 @@ import pytest
 
 from edge_agent.agent.clients import environment_mounts
 from hanse.lab.bare import provider
-from tests.cluster.federation import test_packages, upheavals
+from tests.cluster.federation import packaged_app, upheavals
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
 from tests.fakes import package_index
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-NAME = test_packages.NAME
+NAME = packaged_app.NAME
 LOCAL_DISKS = {
     "apiVersion": "storage.k8s.io/v1",
     "kind": "StorageClass",
@@ -65,7 +65,7 @@ def test_the_claim_for_packages_binds_on_the_node_of_the_data(clusters: Clusters
     assert isinstance(clusters.lab, provider.Bare)
     edge = clusters.edges[0]
     nodes = (edge, upheavals.add_node(clusters, edge))
-    test_packages.write_app(tmp_path, 1)
+    packaged_app.write_app(tmp_path, 1)
     command = [sys.executable, "-m", "hanse.cli.main", "apply", tmp_path, "--no-watch", "--yes"]
 
     def clear() -> None:

@@ -7,7 +7,7 @@ import pytest
 from hanse.distribution import images
 from tests.cluster import conftest as cluster
 from tests.cluster.federation.trainings import Clusters, condition
-from tests.process.clients import test_ranks
+from tests.process.clients import ranked_app
 
 pytestmark = [pytest.mark.cluster, pytest.mark.torch, pytest.mark.full]
 
@@ -35,8 +35,8 @@ def test_a_lost_rank_does_not_change_the_model(clusters: Clusters) -> None:
         resources = {"requests": {"cpu": "100m"}, "limits": {"cpu": "2"}}
         clusters.train(
             name,
-            client_app=test_ranks.EXAMPLE + test_ranks.ROWS + fault,
-            server_app=test_ranks.SERVER_APP,
+            client_app=ranked_app.EXAMPLE + ranked_app.ROWS + fault,
+            server_app=ranked_app.SERVER_APP,
             clusters={"minimum": 1},
             round={"deadlineSeconds": 900},
             client={"image": built[0].name, "processes": 2, "resources": resources},

@@ -6,27 +6,17 @@ edges as its app needs, because each edge unpacks the packages.
 
 from __future__ import annotations
 
-import random
 import shutil
 from pathlib import Path
 
 import pytest
 
 from tests.cluster.federation import projects
+from tests.cluster.federation.patient_tables import patients
 from tests.cluster.federation.projects import Project
 from tests.cluster.federation.trainings import Clusters
 
 APPS = Path(__file__).with_name("real_apps")
-
-
-def patients(seed: int) -> str:
-    numbers = random.Random(seed)
-    rows = []
-    for _ in range(200):
-        age, treated = numbers.randrange(40, 90), numbers.randrange(2)
-        days = 1 + int(numbers.expovariate(age / 40_000 / (1 + treated)))
-        rows.append(f"{age},{treated},{min(days, 900)},{int(days < 900)}\n")
-    return "age,treated,days,died\n" + "".join(rows)
 
 
 def project_of(app: str, directory: Path, clusters: Clusters) -> Project:

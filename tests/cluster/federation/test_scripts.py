@@ -10,18 +10,18 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from tests.cluster.federation import test_machine, trainings
+from tests.cluster.federation import machine_sites, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.process import federations
 from tests.process import machines as sites
-from tests.process.apps import test_scripts as scripts
+from tests.process.apps import script_projects as scripts
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-CLUSTER, MACHINE = "budapest", test_machine.MACHINE
+CLUSTER, MACHINE = "budapest", machine_sites.MACHINE
 RULE = federations.allow_all() | {"release": scripts.RELEASE}
 
-behind_nat, site = test_machine.behind_nat, test_machine.site
+behind_nat, site = machine_sites.behind_nat, machine_sites.site
 
 
 @pytest.fixture(autouse=True)

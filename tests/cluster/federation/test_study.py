@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.cluster.federation import projects, test_real_apps, trainings
+from tests.cluster.federation import patient_tables, projects, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
@@ -27,7 +27,7 @@ def test_a_cox_model_under_masks(clusters: Clusters, tmp_path: Path) -> None:
     directory = tmp_path / "trial"
     projects.hanse("new", directory, "--template", "study")
     shutil.rmtree(directory / "edges")
-    tables = {edge: test_real_apps.patients(seed) for seed, edge in enumerate(clusters.edges)}
+    tables = {edge: patient_tables.patients(seed) for seed, edge in enumerate(clusters.edges)}
     question = {"formula": "Surv(days, died) ~ age + treated", "family": "cox", "group": "treated"}
     plain = projects.Project(directory, tables, run_config=question)
     plain.write()

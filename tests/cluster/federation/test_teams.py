@@ -12,7 +12,8 @@ import pytest
 import yaml
 
 from tests.cluster.federation import counting, trainings
-from tests.cluster.federation.trainings import HUB, Clusters, Manifest, eventually, hanse
+from tests.cluster.federation.team_setup import core, set_up_team
+from tests.cluster.federation.trainings import HUB, Clusters, eventually, hanse
 from tests.process import federations
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1800)]
@@ -62,23 +63,6 @@ def strict_clusters(clusters: Clusters) -> Iterator[None]:
     set_slots(None)
     for cluster, manifests in objects.items():
         clusters.kubectl(cluster, "delete", "-f-", stdin=yaml.safe_dump_all(manifests))
-
-
-def core(kind: str, name: str, namespace: str, **fields: object) -> Manifest:
-    return {"apiVersion": "v1", "kind": kind, "metadata": {"name": name, "namespace": namespace}, **fields}
-
-
-def set_up_team(clusters: Clusters, team: str, directory: Path) -> Path:
-    """Return the kubeconfig of the team's only member."""
-    admin = clusters.lab.kubeconfig(HUB)
-    clusters.apply(HUB, core("ServiceAccount", team, "default"))
-    hanse("teams", "create", team, "--user", f"system:serviceaccount:default:{team}", kubeconfig=admin)
-    config = yaml.safe_load(admin.read_text())
-    config["users"][0]["user"] = {
-        "token": clusters.kubectl(HUB, "create", "token", team, "-n", "default").strip()
-    }
-    (directory / team).write_text(yaml.safe_dump(config))
-    return directory / team
 
 
 def apply_as(clusters: Clusters, kubeconfig: Path, team: str, names: list[str], **spec: object) -> None:

@@ -16,20 +16,20 @@ from safetensors.numpy import load_file
 from hanse.lab import choose
 from hanse.simulation.clusters import objects
 from hanse.simulation.local import scenario
-from tests.cluster.federation import conftest, test_machine, trainings
+from tests.cluster.federation import conftest, machine_sites, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.fakes import earlier_releases, guests, package_index, virtual_machines
 from tests.fakes.virtual_machines import VirtualMachine
 from tests.process import federations
 from tests.process import machines as sites
-from tests.process.agent import test_machine_service
-from tests.process.installation import test_site_archive
+from tests.process.agent import service_guests
+from tests.process.installation import site_records
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3 * 3600)]
 
-place, archive, behind_nat = test_machine_service.place, test_site_archive.archive, test_machine.behind_nat
+place, archive, behind_nat = service_guests.place, site_records.archive, machine_sites.behind_nat
 
-CLUSTER = test_machine.CLUSTERS[0]
+CLUSTER = machine_sites.CLUSTERS[0]
 PATIENCE = "--timeout 30m"
 HOME = f"/home/{guests.OWNER}"
 
@@ -84,7 +84,7 @@ def new_hospital(place: Path, archive: Path) -> guests.Guest:
     guest.path(f"{HOME}/as-on-ubuntu").write_text(AS_ON_UBUNTU)
     shutil.copy(guest.path("/usr/bin/unshare"), guest.path(HOME))  # the profile does not attach to a copy
     shutil.copytree(
-        test_machine.HOSPITALS / "edges" / test_machine.MACHINE / "data", guest.path("/srv/heart")
+        machine_sites.HOSPITALS / "edges" / machine_sites.MACHINE / "data", guest.path("/srv/heart")
     )
     return guest
 
@@ -98,7 +98,7 @@ def apply(clusters: Clusters, example: Path, variables: dict[str, str] | None = 
     namespace = yaml.safe_load((example / "training.yaml").read_text())["metadata"]["namespace"]
     clusters.apply(HUB, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
     options = ("--no-watch", "--yes", "--kubeconfig", clusters.lab.kubeconfig(HUB))
-    test_machine.hanse(variables or {}, "apply", example, *options)
+    machine_sites.hanse(variables or {}, "apply", example, *options)
 
 
 def fetch_model(clusters: Clusters, training: str, directory: Path) -> dict[str, np.ndarray]:
@@ -126,8 +126,8 @@ def wait_until_held(virtual: VirtualMachine | guests.Guest) -> str:
 def test_it_joins_and_trains_beside_a_cluster(
     clusters: Clusters, behind_nat: tuple[str, ...], archive: Path, place: Path
 ) -> None:
-    example = test_machine.write_example(place, "beside", has_packages=True, has_masks=False)
-    shutil.rmtree(example / "edges" / test_machine.CLUSTERS[1])
+    example = machine_sites.write_example(place, "beside", has_packages=True, has_masks=False)
+    shutil.rmtree(example / "edges" / machine_sites.CLUSTERS[1])
     manifest = example / "training.yaml"
     patient = manifest.read_text().replace("deadlineSeconds: 900", "deadlineSeconds: 86400")
     manifest.write_text(patient.replace("minimum: 3", "minimum: 2"))
@@ -138,7 +138,7 @@ def test_it_joins_and_trains_beside_a_cluster(
         assert not virtual.run("ip route show default")
         assert "denied" in virtual.run("bwrap --unshare-user --dev-bind / / true", status=1)
         began_at = time.monotonic()
-        joining = f"sh site.run {invite(clusters, test_machine.MACHINE)} {PATIENCE}"
+        joining = f"sh site.run {invite(clusters, machine_sites.MACHINE)} {PATIENCE}"
         joined = virtual.run(f"sudo ./unshare --mount sh -e as-on-ubuntu {joining}")
         print(f"{archive.stat().st_size / 1e6:.0f} MB, connected after {time.monotonic() - began_at:.0f} s")
         assert joined.index("/etc/apparmor.d/hanse-agent") < joined.index("zurich is connected")
@@ -155,7 +155,7 @@ def test_it_joins_and_trains_beside_a_cluster(
         wait_until_held(virtual)
 
         virtual.reboot()
-        test_machine.hanse(variables, "simulate", example, "--keep", place / "kept")
+        machine_sites.hanse(variables, "simulate", example, "--keep", place / "kept")
         virtual.run(f"sudo touch {wait_until_held(virtual)}/go")
         profile = "sudo cat /proc/$(sudo systemctl show --value -p MainPID hanse-agent)/attr/current"
         assert virtual.run(profile).strip() == "hanse-agent (enforce)"
@@ -174,8 +174,8 @@ def test_it_joins_and_trains_beside_a_cluster(
 def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
     clusters: Clusters, behind_nat: tuple[str, ...], archive: Path, place: Path
 ) -> None:
-    guest = new_guest(place, archive, *test_machine_service.shared_directories())
-    guest.variables["UV_CACHE_DIR"] = str(test_machine_service.uv_cache())
+    guest = new_guest(place, archive, *service_guests.shared_directories())
+    guest.variables["UV_CACHE_DIR"] = str(service_guests.uv_cache())
     source = earlier_releases.checkout(earlier_releases.WITH_STUDIES, guest.path("/srv"))
     guest.path("/srv/build.py").write_text(AS_AFTER_PIPX)
     with guest.booted():
@@ -188,7 +188,7 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
     earlier = f"/opt/hanse/{first.name}/bin/hanse"
     guest.path("/srv/numbers").mkdir()
     guest.path("/srv/numbers/rows.csv").write_text("age\n63\n")
-    private = test_site_archive.write_private_training(place / "private", guest)
+    private = site_records.write_private_training(place / "private", guest)
 
     with guest.booted(behind_nat):  # still as a container, which is much faster
         guest.run(f"sudo {earlier} join --machine {invite(clusters, 'edge-1')}")
@@ -200,7 +200,7 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
         apply(clusters, private)
         assert clusters.ended("private", federations.NAMESPACE)["phase"] == "Completed"
         wait_until_held(guest)
-        records = test_site_archive.read_records(guest.run, earlier)
+        records = site_records.read_records(guest.run, earlier)
 
     virtual = VirtualMachine(guest, clusters.door, behind_nat)
     with virtual.booted():
@@ -209,4 +209,4 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
         assert earlier not in virtual.run("ls /opt/hanse/*/bin/hanse")
         virtual.run("sudo bash -c 'touch $(echo /var/lib/hanse/clients/client-tiny-*/state)/go'")
         assert np.all(fetch_model(clusters, sites.TRAINING, place / "model")["bias"] == 1 + 2 + 3)
-        test_site_archive.check_records(virtual.run, records)
+        site_records.check_records(virtual.run, records)

@@ -9,14 +9,14 @@ import pytest
 
 from hanse.simulation.clusters import objects
 from hanse.simulation.local import scenario
-from tests.cluster.federation import test_machine, trainings
-from tests.cluster.federation.test_machine import CLUSTERS, MACHINE, NAMESPACE
+from tests.cluster.federation import machine_sites, trainings
+from tests.cluster.federation.machine_sites import CLUSTERS, MACHINE, NAMESPACE
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.process import machines as sites
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-own_offers, behind_nat, site = test_machine.own_offers, test_machine.behind_nat, test_machine.site
+own_offers, behind_nat, site = machine_sites.own_offers, machine_sites.behind_nat, machine_sites.site
 ON_A_CLAIM, IN_A_CONFIG_MAP = CLUSTERS
 
 READS_ONCE = '''
@@ -36,7 +36,7 @@ def count(message, context):
 
 @pytest.mark.promise("An owner can remove rows during a training, and audit log and card name the round")
 def test_the_next_round_lacks_the_removed_rows(clusters: Clusters, site: sites.Site, tmp_path: Path) -> None:
-    example = test_machine.write_example(tmp_path, "withdrawn", has_packages=False, has_masks=False)
+    example = machine_sites.write_example(tmp_path, "withdrawn", has_packages=False, has_masks=False)
     client = example / "app" / "heart" / "held.py"
     client.write_text(client.read_text().replace("@app.train()\n", "") + READS_ONCE)
     manifests = {

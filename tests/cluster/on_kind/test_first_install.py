@@ -21,7 +21,7 @@ from hanse.distribution import cache
 from hanse.distribution.images.targets import ENVIRONMENT
 from hanse.lab import hosttools, interface, programs, releases
 from hanse.lab.bare import inside
-from tests.cluster import engine, labs, test_image_recipe
+from tests.cluster import engine, labs, recipe_tools
 from tests.cluster.manual import ROOT, Shell
 from tests.cluster.on_kind.conftest import LAB
 from tests.fakes import controlplane
@@ -29,11 +29,11 @@ from tools import conda
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(5400)]
 
-tools = test_image_recipe.tools
+tools = recipe_tools.tools
 
 BASE_IMAGE = "docker.io/library/python:3.11-slim-bookworm"
 PODMAN = releases.HostTools("podman", ("podman", "conmon"))
-STORAGE = test_image_recipe.CACHE / "podman"
+STORAGE = recipe_tools.CACHE / "podman"
 """Layers stay there for a week, so that a second run does not install the same packages again."""
 RUNTIME = Path("/run/hanse-tests-podman")
 
@@ -41,14 +41,14 @@ RUNTIME = Path("/run/hanse-tests-podman")
 @pytest.fixture
 def with_podman(tools: dict[str, Path], tmp_path: Path) -> dict[str, str]:
     """The variables of a shell with a Podman that has its own storage, and the base image."""
-    with cache.locked(test_image_recipe.CACHE, "tools", print):
-        unpacked = hosttools.unpack([PODMAN], test_image_recipe.CACHE, print)
+    with cache.locked(recipe_tools.CACHE, "tools", print):
+        unpacked = hosttools.unpack([PODMAN], recipe_tools.CACHE, print)
     runc = programs.ensure(programs.quickest_minor(), print).path("runc")
     files = {
         "containers.conf": '[containers]\nnetns = "host"\ndefault_ulimits = []\n',
         "registries.conf": '[[registry]]\nlocation = "localhost"\ninsecure = true\n',
         "home/.config/containers/policy.json": '{"default": [{"type": "insecureAcceptAnything"}]}',
-        "base/Dockerfile": test_image_recipe.PYTHON_BASE,
+        "base/Dockerfile": recipe_tools.PYTHON_BASE,
         "base/roots.crt": Path(ENVIRONMENT["SSL_CERT_FILE"]).read_text(),
         "bin/podman": f"""#!/bin/sh
             export HOME={tmp_path}/home CONTAINERS_CONF={tmp_path}/containers.conf
@@ -72,7 +72,7 @@ def with_podman(tools: dict[str, Path], tmp_path: Path) -> dict[str, str]:
     shell = Shell(tmp_path, variables)
     shell.type(f"""
         podman image prune --all --force --filter until=168h
-        podman pull docker-archive:{test_image_recipe.debian(tools["mmdebstrap"], tmp_path)}
+        podman pull docker-archive:{recipe_tools.debian(tools["mmdebstrap"], tmp_path)}
         podman build --pull-never --tag {BASE_IMAGE} base
     """)
     return variables

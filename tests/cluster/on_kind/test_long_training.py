@@ -22,17 +22,17 @@ from hanse.lab import interface
 from hanse.lab.together import together
 from tests.cluster import engine
 from tests.cluster.conftest import print_step
-from tests.cluster.federation import counting, faults, projects, test_private, trainings
+from tests.cluster.federation import counting, faults, private_tables, projects, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually, of_cluster
 from tests.cluster.on_kind import wiping
 from tests.cluster.on_kind.administrators import BY_CHART, BY_JOIN, Administrators, Release
 from tests.fakes import earlier_releases, guests, helm, package_index, release_files, resources
 from tests.process import federations
-from tests.process.agent import test_machine_service
+from tests.process.agent import service_guests
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
 
-place = test_machine_service.place
+place = service_guests.place
 
 MACHINE = "budapest"
 TABLES = {BY_JOIN: "0.3", BY_CHART: "5.7", MACHINE: "110.9"}
@@ -135,8 +135,8 @@ def begin_on_the_version_before(federation: Federation) -> None:
         BY_JOIN, NAME, NODE_CONFIG | held_rounds, files={"data.csv": TABLES[BY_JOIN]}, rules=[rule]
     )
     federation.project.offer(clusters, BY_CHART)
-    test_private.declare(clusters, test_private.NAME, test_private.TABLE)
-    test_private.train(clusters, test_private.NAME)
+    private_tables.declare(clusters, private_tables.NAME, private_tables.TABLE)
+    private_tables.train(clusters, private_tables.NAME)
 
     shutil.copy(old.files.site_archive, guest.path("/srv/site.run"))
     shutil.copytree(federation.project.directory / "edges" / MACHINE / "data", guest.path("/srv/data"))
@@ -156,9 +156,9 @@ def until_spent(clusters: Clusters, epsilon: str) -> None:
     """Wait until the private training has ended, and its dataset shows this total."""
 
     def read_row() -> str:
-        return clusters.kubectl(BY_JOIN, "get", "edgedatasets", test_private.NAME, "-n", "hanse")
+        return clusters.kubectl(BY_JOIN, "get", "edgedatasets", private_tables.NAME, "-n", "hanse")
 
-    status = clusters.ended(test_private.NAME)
+    status = clusters.ended(private_tables.NAME)
     assert status["phase"] == "Completed", status
     eventually(lambda: read_row().split()[-2] == epsilon, read_row)
 
@@ -193,7 +193,7 @@ def upgrade_the_edges_first(federation: Federation) -> None:
 
 def use_the_earlier_lock_and_budget(federation: Federation) -> None:
     """The index is gone, so the wheel can come only from a cache."""
-    test_private.train(federation.clusters, test_private.NAME)
+    private_tables.train(federation.clusters, private_tables.NAME)
     lock = federation.project.directory / "app" / "pylock.toml"
     before = lock.read_bytes()
     federation.apply_project(federation.administrators.new)

@@ -19,8 +19,8 @@ from hanse.edge.membership import edge_manifests, installed, joining, leaving, n
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 from tests.fakes import certificates, running_hub, terminal
-from tests.loopback.agent import test_second_federation
-from tests.loopback.agent.test_memberships import ALSO_FOR_ZURICH, FOR_ZURICH, Edge
+from tests.loopback.agent import join_steps
+from tests.loopback.agent.member_edges import ALSO_FOR_ZURICH, FOR_ZURICH, Edge
 
 hub, cluster = running_hub.hub, terminal.cluster
 pytestmark = pytest.mark.controlplane
@@ -101,8 +101,8 @@ async def test_a_hub_that_does_not_answer_refuses_nothing() -> None:
 
 def test_a_terminal_asks_before_a_rename_and_a_script_is_told(cluster: terminal.Terminal) -> None:
     address = "127.0.0.1:1"
-    test_second_federation.join(cluster, address, "a", "renamed")
-    test_second_federation.become_member(cluster, "renamed")
+    join_steps.join(cluster, address, "a", "renamed")
+    join_steps.become_member(cluster, "renamed")
     command = ["join", address, "--token", "hanse_abcdefgh." + "y" * 43, "--name", "basel", "-n", "renamed"]
     command += ["--apply", "--skip-checks", "--timeout", "1"]
 

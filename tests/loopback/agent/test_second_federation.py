@@ -1,36 +1,19 @@
 """An owner gets the line of a second hub, on a real API server. The steps are those of docs/edge/join.md."""
 
-import base64
 import json
 from operator import methodcaller
 
 import pytest
 
 from federation.kube import client, errors
-from federation.trust import identity as identities
-from hanse.edge.membership import edge_manifests
-from tests.fakes import certificates, resources, terminal, waiting
+from tests.fakes import resources, terminal, waiting
 from tests.fakes.terminal import Terminal
+from tests.loopback.agent.join_steps import become_member, join
 
 cluster = terminal.cluster
 pytestmark = pytest.mark.controlplane
 
 BINDING = "ValidatingAdmissionPolicyBinding"
-
-
-def join(cluster: Terminal, hub: str, ca: str, namespace: str, *options: str) -> str:
-    """Run an operator's line. No agent starts here, so the command ends after it has applied all."""
-    token = ("--token", "hanse_abcdefgh." + "x" * 43, "--ca-hash", "sha256:" + ca * 64, "--name", "zurich")
-    options = ("-n", namespace, "--apply", "--skip-checks", "--timeout", "1", *options)
-    result = cluster.hanse("join", hub, *token, *options)
-    return " ".join(result.stderr.split())
-
-
-def become_member(cluster: Terminal, namespace: str) -> None:
-    issued = certificates.Authority().client(identities.ClusterIdentity(certificates.TRUST_DOMAIN, "zurich"))
-    metadata = {"name": edge_manifests.IDENTITY_SECRET, "namespace": namespace}
-    data = {"tls.crt": base64.b64encode(issued.chain_pem).decode()}
-    cluster.put({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data})
 
 
 def hub_of(cluster: Terminal, namespace: str) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import base64
-import contextlib
 import datetime as dt
 import gzip
 import json
@@ -13,7 +12,6 @@ import pathlib
 import pty
 import subprocess
 import sys
-from collections.abc import Iterator
 from operator import methodcaller
 from typing import Any
 
@@ -21,79 +19,35 @@ import pytest
 
 from coordinator.operator.enrollment import authority
 from coordinator.operator.planning import run_identity
-from coordinator.operator.storage import cluster_objects, restored_trainings
-from federation.kube import client, errors, round_history, stores
+from coordinator.operator.storage import restored_trainings
+from federation.kube import client, errors, round_history
 from federation.system import version
-from hanse.hub import applying, teams
+from hanse.hub import applying
 from hanse.session.session import Session
-from tests.fakes import controlplane, earlier_releases, kubectl, resources
+from tests.fakes import earlier_releases, kubectl, resources
 from tests.fakes.resources import claim, namespace
 from tests.fakes.terminal import Terminal
+from tests.loopback.cli import hub_objects
+from tests.loopback.cli.hub_objects import (
+    HUB,
+    ROOT,
+    TEAM,
+    THEN,
+    TRAINING,
+    USERS,
+    core,
+    installed_hub,
+    resource,
+)
+
+hub = hub_objects.hub
 
 pytestmark = pytest.mark.controlplane
-
-ROOT = pathlib.Path(__file__).parents[3]
-HUB, TEAM, TRAINING = "hanse-system", "harbour", "FederatedTraining"
-THEN = "2026-03-01T12:00:00Z"
-BINDINGS = (
-    ("scientist", "hanse-data-scientist", TEAM),
-    ("scientist", "hanse-clusters-view", ""),
-    ("operator", "hanse-hub-operator", ""),
-    # These two make up the role `edit`, which a controller would assemble.
-    ("operator", "system:aggregate-to-edit", HUB),
-    ("operator", "system:aggregate-to-view", HUB),
-    ("auditor", "hanse-auditor", ""),
-)
-USERS = ("scientist", "operator", "auditor")
 TIDES = {
     "app": {"source": {"configMap": {"name": "tides-app"}}},
     "dataset": "tides",
     "server": {"envFrom": [{"secretRef": {"name": "weather"}}]},
 }
-
-
-def resource(kind: str, name: str, spec: dict[str, Any], **status: Any) -> dict[str, Any]:
-    return resources.resource(kind, name, "" if kind == "EdgeCluster" else TEAM, spec, status)
-
-
-def core(kind: str, name: str, place: str = TEAM, component: str = "", **fields: Any) -> dict[str, Any]:
-    return cluster_objects.manifest(stores.Key(kind, name, place), component) | fields
-
-
-@contextlib.contextmanager
-def installed_hub(ca_age: dt.timedelta = dt.timedelta()) -> Iterator[Terminal]:
-    if lacking := controlplane.missing():
-        pytest.skip(lacking)
-    plane = controlplane.start(controllers=False, users=dict.fromkeys(USERS, ()))
-    try:
-        hub = Terminal(plane.kubeconfig)
-        for part in ("setup", "base"):
-            manifests = kubectl.rendered(ROOT / "manifests/hub" / part)
-            hub.put(*(manifest for manifest in manifests if manifest["kind"] != "CustomResourceDefinition"))
-        files = authority.new_ca("hanse.local", dt.datetime.now(dt.UTC) - ca_age).files
-        texts = {name: pem.decode() for name, pem in files.items()}
-        hub.put(core("Secret", "hanse-ca", HUB, type="kubernetes.io/tls", stringData=texts))
-        yield hub
-    finally:
-        plane.stop()
-
-
-@pytest.fixture(scope="module")
-def hub() -> Iterator[Terminal]:
-    with installed_hub() as hub:
-        labels = {teams.TEAM_LABEL: "true", teams.ENFORCE_LABEL: teams.RESTRICTED}
-        hub.put(namespace(TEAM) | {"metadata": {"name": TEAM, "labels": labels}})
-        for user, role, place in BINDINGS:
-            hub.put(
-                {
-                    "apiVersion": "rbac.authorization.k8s.io/v1",
-                    "kind": "RoleBinding" if place else "ClusterRoleBinding",
-                    "metadata": {"name": role, "namespace": place},
-                    "roleRef": {"kind": "ClusterRole", "name": role},
-                    "subjects": [{"kind": "User", "name": user}],
-                }
-            )
-        yield hub
 
 
 def run(hub: Terminal, user: str, *arguments: object, code: int = 0) -> str:

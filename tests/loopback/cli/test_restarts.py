@@ -17,8 +17,8 @@ from federation.runtime import pods
 from tests.cluster.federation import editing
 from tests.fakes import waiting
 from tests.fakes.terminal import Terminal
-from tests.loopback.cli import test_cli_operator as roles
-from tests.loopback.cli.test_cli_operator import TEAM, THEN, TRAINING
+from tests.loopback.cli import hub_objects as roles
+from tests.loopback.cli.hub_objects import TEAM, THEN, TRAINING
 
 pytestmark = pytest.mark.controlplane
 

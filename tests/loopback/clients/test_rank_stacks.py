@@ -10,7 +10,7 @@ from flwr.app import Message, RecordDict
 from edge_agent.client import config
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
-from tests.loopback.clients import test_client_wiring as wiring
+from tests.loopback.clients import wired_client as wiring
 
 pytestmark = [pytest.mark.usefixtures("forks"), pytest.mark.torch, pytest.mark.full]
 

@@ -4,22 +4,17 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
-import datetime as dt
 import pathlib
-import ssl
 import uuid
 from collections.abc import AsyncIterator
 
 import pytest
 from aiohttp import web
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.x509.oid import NameOID
 
 from federation.kube import client, containers, errors
 from hanse.simulation.clusters import pod_logs
 from tests.fakes import controlplane, resources
+from tests.loopback.hub.node_certificates import certificate
 
 pytestmark = pytest.mark.controlplane
 
@@ -72,32 +67,6 @@ class Node:
             of_it = {"name": "main", "image": "i", "imageID": "i", "ready": True, "restartCount": 0}
             status["containerStatuses"] = [{**of_it, "containerID": container, "state": state}]
         await self.api.patch("Pod", "client-x", self.namespace, {"status": status}, subresource="status")
-
-
-def certificate(directory: pathlib.Path) -> ssl.SSLContext:
-    key = ec.generate_private_key(ec.SECP256R1())
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "node")])
-    now = dt.datetime.now(dt.UTC)
-    issued = (
-        x509.CertificateBuilder()
-        .subject_name(name)
-        .issuer_name(name)
-        .public_key(key.public_key())
-        .serial_number(1)
-        .not_valid_before(now - dt.timedelta(hours=1))
-        .not_valid_after(now + dt.timedelta(hours=1))
-        .sign(key, hashes.SHA256())
-    )
-    path = directory / "node.pem"
-    path.write_bytes(
-        key.private_bytes(
-            serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-        )
-        + issued.public_bytes(serialization.Encoding.PEM)
-    )
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    context.load_cert_chain(path)
-    return context
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from federation.kube import client, errors, object_watch, stores
 from federation.wire import hanse_pb2 as pb
 from federation.wire import offered
 from tests.fakes import resources
-from tests.unit.federation.api import test_validation
+from tests.unit.federation.api import bad_trainings
 
 pytestmark = pytest.mark.controlplane
 _numbers = itertools.count(1)
@@ -34,7 +34,7 @@ async def test_a_refusal_carries_the_servers_words(api: client.Client, namespace
     assert "spec.dataset" in str(refused.value)
 
 
-RULES = sorted(case for case in test_validation.BAD_TRAININGS if case.startswith("rule: "))
+RULES = sorted(case for case in bad_trainings.BAD_TRAININGS if case.startswith("rule: "))
 
 
 @pytest.mark.promise("A manifest is checked in the same way with and without Kubernetes")
@@ -43,7 +43,7 @@ async def test_what_is_refused_without_kubernetes_is_refused_by_it(
     api: client.Client, namespace: str, case: str
 ) -> None:
     """One rule for both, in the same words."""
-    document, want = test_validation.BAD_TRAININGS[case]
+    document, want = bad_trainings.BAD_TRAININGS[case]
     with pytest.raises(errors.Invalid) as refused:
         await api.apply({**document, "metadata": {**document["metadata"], "namespace": namespace}})
     assert want.partition(": ")[2] in str(refused.value)

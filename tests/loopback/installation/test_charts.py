@@ -10,7 +10,7 @@ import pytest
 from federation.kube import client
 from federation.runtime import pod_defaults
 from tests.fakes import controlplane, fast_yaml, helm, kubectl
-from tests.unit.manifests import test_charts as by_hand
+from tests.unit.manifests import rendered_objects as by_hand
 
 pytestmark = [pytest.mark.controlplane, pytest.mark.full]
 

@@ -14,7 +14,7 @@ from coordinator.aggregator import final_report
 from coordinator.operator.aggregators import aggregator_workloads
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import flux, foreign_kinds, kubelet, kubernetes_hub, resources, waiting
-from tests.loopback.installation import test_gitops as gitops
+from tests.loopback.installation import gitops_steps as gitops
 
 BUILD_SECONDS = 3600
 """How long the first run may build Flux's program."""

@@ -15,7 +15,6 @@ from typing import Any
 
 import pytest
 
-from coordinator.aggregator import final_report
 from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.planning import run_identity, runs, snapshot
 from federation.api import training as training_api
@@ -23,10 +22,9 @@ from federation.kube import client, errors
 from federation.runtime import pods
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import controlplane, fast_yaml, kubectl, kubelet, kubernetes_hub, resources, waiting
+from tests.loopback.installation.gitops_steps import EXAMPLES, change, complete
 
 pytestmark = [pytest.mark.controlplane, pytest.mark.asyncio]
-
-EXAMPLES = pathlib.Path(__file__).parents[3] / "manifests" / "gitops"
 scene = kubernetes_hub.scene
 
 
@@ -35,28 +33,6 @@ async def applied(directory: pathlib.Path, plane: controlplane.ControlPlane) -> 
     arguments = ("apply", "--server-side", "-k", str(directory))
     done = await asyncio.to_thread(kubectl.run, *arguments, kubeconfig=plane.kubeconfig)
     assert done.returncode == 0, done.stderr
-
-
-def change(file: pathlib.Path, old: str, new: str) -> None:
-    text = file.read_text()
-    assert old in text
-    file.write_text(text.replace(old, new))
-
-
-async def complete(scene: kubernetes_hub.Scene, node: kubelet.Kubelet, uid: str, round_: int) -> None:
-    """The aggregator's pod ends with a stored model."""
-    name = aggregator_workloads.workload_name(uid)
-    await node.run(name)
-    done = final_report.Finished(
-        succeeded=True,
-        reason="AllRoundsDone",
-        cause="All rounds are done.",
-        model_uri=f"pvc://m/{round_}",
-        model_sha256="5b" * 32,
-        model_round=round_,
-    )
-    await node.end(name, 0, message=final_report.write(done))
-    await kubernetes_hub.phase(scene, "Completed")
 
 
 @pytest.mark.promise("A change of a file in Git trains again, and the object of a finished training stays")

@@ -13,11 +13,11 @@ from federation.system import operating_system
 from federation.trust import credentials, name_filters, pinning
 from federation.wire import addresses
 from tests.fakes import exchange, gated_edge, routers, running_hub
-from tests.loopback.network import test_door
+from tests.loopback.network import door_scene
 
 import grpc.aio  # isort: skip  # after federation.trust
 
-port, scene = test_door.port, test_door.scene
+port, scene = door_scene.port, door_scene.scene
 federation, edge = exchange.federation, gated_edge.edge
 
 CONTROL = "coordinator.hanse.local"
@@ -29,7 +29,7 @@ def _probes_are_repeated_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @contextlib.contextmanager
-def behind_filter(scene: test_door.Scene, refusal: routers.Refusal, hub_address: str = "") -> Iterator[str]:
+def behind_filter(scene: door_scene.Scene, refusal: routers.Refusal, hub_address: str = "") -> Iterator[str]:
     _, hub_port = addresses.split(hub_address or scene.door_address)
     with routers.name_filter(scene.directory, hub_port, refusal) as scene.door_address:
         yield scene.door_address
@@ -52,7 +52,9 @@ async def greet(channel: grpc.aio.Channel) -> None:
     ],
     ids=lambda refusal: refusal.name,
 )
-async def test_an_agent_joins_and_opens_its_session(scene: test_door.Scene, refusal: routers.Refusal) -> None:
+async def test_an_agent_joins_and_opens_its_session(
+    scene: door_scene.Scene, refusal: routers.Refusal
+) -> None:
     with behind_filter(scene, refusal) as address:
         _, identity = await scene.join()
         reloading = identity.reloading_channel(address, CONTROL)
@@ -64,7 +66,7 @@ async def test_an_agent_joins_and_opens_its_session(scene: test_door.Scene, refu
 
 @pytest.mark.asyncio
 async def test_the_proxy_refuses_a_direct_channel_and_the_outer_connection_admits_no_stranger(
-    scene: test_door.Scene,
+    scene: door_scene.Scene,
 ) -> None:
     with behind_filter(scene, routers.Refusal.CLOSES) as address:
         _, identity = await scene.join()
@@ -81,7 +83,7 @@ async def test_the_proxy_refuses_a_direct_channel_and_the_outer_connection_admit
 
 
 @pytest.mark.asyncio
-async def test_a_wrapped_session_outlasts_new_routes(scene: test_door.Scene) -> None:
+async def test_a_wrapped_session_outlasts_new_routes(scene: door_scene.Scene) -> None:
     with behind_filter(scene, routers.Refusal.CLOSES) as address:
         _, identity = await scene.join()
         relay = await name_filters.find_relay(address, CONTROL)
@@ -89,7 +91,7 @@ async def test_a_wrapped_session_outlasts_new_routes(scene: test_door.Scene) -> 
             agent = running_hub.Agent(control)
             await agent.hello()
             await agent.offer("heart")
-            for name in test_door.NAMES[:2]:
+            for name in door_scene.NAMES[:2]:
                 channel, call = await scene.aggregate(name)
                 await agent.assignment(lambda entry, name=name: entry.name == name and entry.same_address)
                 async with identity.channel(relay, f"{name}.cardiology.aggregator.hanse.local") as routed:
@@ -100,14 +102,14 @@ async def test_a_wrapped_session_outlasts_new_routes(scene: test_door.Scene) -> 
 
 
 @pytest.mark.asyncio
-async def test_without_a_filter_nothing_is_wrapped(scene: test_door.Scene, port: int) -> None:
+async def test_without_a_filter_nothing_is_wrapped(scene: door_scene.Scene, port: int) -> None:
     scene.door_address = f"{routers.HOST}:{port}"
     await scene.join()
     assert await name_filters.find_relay(scene.door_address, CONTROL) == ""
 
 
 @pytest.mark.asyncio
-async def test_an_older_hub_behind_a_filter_is_named_as_the_cause(scene: test_door.Scene) -> None:
+async def test_an_older_hub_behind_a_filter_is_named_as_the_cause(scene: door_scene.Scene) -> None:
     """Its router passes each unknown server name to the enrollment listener."""
     _, identity = await scene.join()
     with behind_filter(scene, routers.Refusal.ANSWERS, scene.hub.listeners.enrollment_address) as address:

@@ -22,7 +22,7 @@ from federation.system import tasks
 from federation.wire import assignments
 from tests.fakes import exchange as fakes
 from tests.fakes import sandbox_host
-from tests.loopback.packages import test_package_delivery as delivery
+from tests.loopback.packages import delivered_app as delivery
 
 pytestmark = pytest.mark.machine
 

@@ -5,11 +5,9 @@ from __future__ import annotations
 import asyncio
 import dataclasses
 import json
-import random
 import subprocess
 import sys
-import textwrap
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
@@ -17,10 +15,10 @@ import numpy as np
 import pytest
 
 from coordinator.aggregator import config, final_report
-from coordinator.aggregator.packages import preparation, receiver, sending
+from coordinator.aggregator.packages import preparation, receiver
 from edge_agent.packages import build_request, fetching
 from federation.api import package_indexes
-from federation.apps import bundle, contents, image_probe, layout, package_store
+from federation.apps import bundle, image_probe, layout, package_store
 from federation.apps import lock as locks
 from federation.trust import identity as identities
 from federation.wire import denials
@@ -28,50 +26,13 @@ from tests.chaos import proxy as proxies
 from tests.fakes import disks, http_proxy, package_index, stored_models, wheels
 from tests.fakes import exchange as fakes
 from tests.fakes import hub as fake_hub
-from tests.process import federations
+from tests.loopback.packages import delivered_app
+from tests.loopback.packages.delivered_app import TABLE, App
+
+app = delivered_app.app
+federation = delivered_app.federation
 
 proxy = fakes.proxy
-
-TABLE = random.Random(0).randbytes(8_000_000)
-
-
-@dataclasses.dataclass
-class App:
-    directory: Path
-    hub: package_store.Store
-    lock: locks.Lock
-
-    @property
-    def table(self) -> locks.Blob:
-        return self.lock.files[0]
-
-    def write(self, lock: locks.Lock) -> None:
-        (self.directory / locks.FILE).write_bytes(locks.dump(lock))
-
-
-@pytest.fixture
-def app(tmp_path: Path) -> App:
-    """An app whose blobs are at the hub."""
-    blobs = tmp_path / "hub" / package_store.BLOBS
-    packages = (wheels.package(blobs, "brought"), wheels.package(blobs, "in-the-image"))
-    files = (wheels.blob(blobs, "table.bin", TABLE),)
-    lock = locks.Lock(contents.Target.here().python, locks.MACHINES, packages, files)
-    made = App(tmp_path / "app", package_store.Store(blobs.parent), lock)
-    made.directory.mkdir()
-    (made.directory / "pyproject.toml").write_text(textwrap.dedent(federations.PYPROJECT))
-    made.write(lock)
-    return made
-
-
-@pytest.fixture
-def federation(app: App, tmp_path: Path) -> Iterator[fakes.Federation]:
-    packed = bundle.pack(app.directory)
-    (tmp_path / "app.fab").write_bytes(packed.data)
-    hub = fakes.Federation(tmp_path)
-    hub.blobs = sending.Blobs(app.hub.directory, tmp_path / "app.fab", packed.digest)
-    with hub:
-        hub.expect("zurich")
-        yield hub
 
 
 def order_of(

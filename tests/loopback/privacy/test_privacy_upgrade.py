@@ -10,14 +10,14 @@ import pytest
 from edge_agent.policy.privacy import budget
 from federation.masks import messages
 from tests.fakes import audit_pages, earlier_releases
-from tests.loopback.protections.test_offers_of_noise import Hub
+from tests.loopback.protections.noise_offers import Hub
 
 pytestmark = pytest.mark.slow
 
 WITHOUT_CONSENT = {"dataset": {"privacy": {"noise": None}}, "assignment": {"rounds": 4}}
 FIRST_ROUND = f"""
 import pathlib, sys
-from tests.loopback.protections.test_offers_of_noise import Hub
+from tests.loopback.protections.noise_offers import Hub
 hub = Hub(pathlib.Path(sys.argv[1]))
 for edge in hub.edges:
     edge.set(**{WITHOUT_CONSENT})

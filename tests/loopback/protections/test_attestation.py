@@ -5,7 +5,7 @@ import pytest
 from federation.api import gate_terms
 from federation.masks import keys
 from tests.fakes import confidential, owned_edge
-from tests.loopback.privacy import test_attested_gate as attested
+from tests.loopback.privacy import attested_scene as attested
 
 owned, scene = owned_edge.owned, attested.scene
 

@@ -21,7 +21,7 @@ from federation.wire import hanse_pb2 as pb
 from tests.fakes import confidential, gates_in_memory, owned_edge, system_calls
 from tests.fakes.filtered_edge import message, records
 from tests.fakes.owned_edge import OwnedEdge, exchange
-from tests.loopback.protections.test_offers_of_noise import ARRAYS, METRICS, MODEL, Hub
+from tests.loopback.protections.noise_offers import ARRAYS, METRICS, MODEL, Hub
 
 owned = owned_edge.owned
 

@@ -16,12 +16,12 @@ from federation.apps import bundle
 from federation.models import model_store
 from hanse.apps import on_clusters
 from tests.fakes import resources, s3, stored_models, terminal
-from tests.loopback.datasets import test_uploads
-from tests.loopback.datasets.test_uploads import NAMESPACE, Node
+from tests.loopback.datasets import upload_node
+from tests.loopback.datasets.upload_node import NAMESPACE, Node
 
 pytestmark = pytest.mark.controlplane
 
-cluster, node = terminal.cluster, test_uploads.node
+cluster, node = terminal.cluster, upload_node.node
 
 HUB = ("--hub-namespace", NAMESPACE)
 SPEC = {"app": {"source": {"configMap": {"name": "used-app"}}}, "dataset": "heart"}

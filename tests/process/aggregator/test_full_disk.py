@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
-import shutil
-import signal
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +10,7 @@ import pytest
 
 from tests.fakes import disks
 from tests.process import counting, federations, running
+from tests.process.aggregator.small_journals import journal_on
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -64,25 +62,6 @@ def log_of_aggregator(run: running.Run) -> list[dict[str, Any]]:
 
 def event_count(run: running.Run, event: str) -> int:
     return sum(line.get("event") == event for line in log_of_aggregator(run))
-
-
-def journal_on(run: running.Run, disk: disks.Disk, *, full: bool = False) -> None:
-    """Move the journal to the small disk: kill its aggregator, and start another one there.
-
-    The coordinator is stopped meanwhile, so that it does not start one too early. full: the disk has no space
-    for the files that SQLite needs to open the journal.
-    """
-    coordinator, aggregator = run.pid("coordinator"), run.pid("aggregator")
-    os.kill(coordinator, signal.SIGSTOP)
-    os.kill(aggregator, signal.SIGKILL)
-    run.until(lambda: aggregator not in run.processes(), "the aggregator is gone")
-    (journal,) = run.temporary.glob("*/coordinator/state/aggregators/*/*/work/journal/journal.sqlite")
-    shutil.move(journal.parent, disk.path / "journal")
-    journal.parent.symlink_to(disk.path / "journal")
-    if full:
-        (disk.path / "journal" / "journal.sqlite-shm").unlink()
-        disk.fill()
-    os.kill(coordinator, signal.SIGCONT)
 
 
 @pytest.mark.promise("A training waits for space on a full disk, and then resumes")

@@ -13,8 +13,8 @@ import pytest
 from coordinator.aggregator.journal import schema
 from tests.fakes import disks
 from tests.process import counting, federations, running
-from tests.process.aggregator import test_full_disk
-from tests.process.resuming import test_compaction
+from tests.process.aggregator import small_journals
+from tests.process.resuming import killed_runs
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -67,7 +67,7 @@ def test_a_checkpoint_in_each_of_200_rounds(tmp_path: Path, start: Any) -> None:
     reference, place = tmp_path / "reference", tmp_path / "killed"
     undisturbed = running.simulate(reference, write_scenario(reference, 200))
     kills = {"aggregator.snapshot-written": 5, "aggregator.batch-sent": 150}
-    run = test_compaction.killed(
+    run = killed_runs.killed(
         place, start, write_scenario(place, 200), kills, f"replies_bytes={10 * ROUND_BYTES}"
     )
     assert run.report["model"]["sha256"] == undisturbed.report["model"]["sha256"]
@@ -75,7 +75,7 @@ def test_a_checkpoint_in_each_of_200_rounds(tmp_path: Path, start: Any) -> None:
         Path(ended.report["model"]["path"]).parent / "files/digests.txt" for ended in (run, undisturbed)
     ]
     assert digests[0].read_text() == digests[1].read_text()
-    assert len(test_compaction.restored(place)) == 2
+    assert len(killed_runs.restored(place)) == 2
     sizes = re.findall(r"JOURNAL (\d+)", (place / "kept/logs/aggregator.log").read_text())
     assert len(sizes) >= 200 and max(map(int, sizes)) < 40 * ROUND_BYTES
     (index,) = (place / "kept").rglob(schema.INDEX)
@@ -106,10 +106,10 @@ def test_a_torch_optimizer_resumes_from_a_snapshot(tmp_path: Path, start: Any) -
     app = SERVER_APP.replace("FedAvg(", "ServerAdam(") + WITH_OPTIMIZER
     reference, place = tmp_path / "reference", tmp_path / "killed"
     undisturbed = running.simulate(reference, write_scenario(reference, 8, app))
-    run = test_compaction.killed(
+    run = killed_runs.killed(
         place, start, write_scenario(place, 8, app), {"aggregator.snapshot-counts": 1}, "rounds=2"
     )
-    assert test_compaction.restored(place) == [2]
+    assert killed_runs.restored(place) == [2]
     assert run.report["model"]["sha256"] == undisturbed.report["model"]["sha256"]
 
 
@@ -122,7 +122,7 @@ def test_a_small_volume_gets_earlier_snapshots(tmp_path: Path, start: Any) -> No
     with disks.mounted(tmp_path, 18) as disk:
         run = start("simulate", scenario, "-o", "json")
         run.until((tmp_path / "signals/at-work").exists, "a client is at work")
-        test_full_disk.journal_on(run, disk)
+        small_journals.journal_on(run, disk)
         gate.unlink()
         assert run.wait() == 0, run.diagnostics()
 

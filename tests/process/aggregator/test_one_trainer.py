@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.process import federations, running
-from tests.process.pages import test_report
+from tests.process.pages import reported_app
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 
@@ -72,8 +72,10 @@ app = ClientApp(client_fn=lambda context: Client(context.node_config).to_client(
 @pytest.mark.parametrize(
     ("server_app", "client_app", "options"),
     [
-        pytest.param(SAMPLING, test_report.CLIENT_APP, ("--drill", "aggregator@3"), id="sampled-and-resumed"),
-        pytest.param(BUFFERED, test_report.CLIENT_APP, (), id="buffered"),
+        pytest.param(
+            SAMPLING, reported_app.CLIENT_APP, ("--drill", "aggregator@3"), id="sampled-and-resumed"
+        ),
+        pytest.param(BUFFERED, reported_app.CLIENT_APP, (), id="buffered"),
         pytest.param(OLDER_SERVER, OLDER_CLIENT, (), id="older-api"),
     ],
 )

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import shutil
 from pathlib import Path
 
@@ -11,26 +10,11 @@ import yaml
 
 import hanse
 from tests.fakes import handouts
-from tests.process import running
+from tests.process.cli.handout_steps import simulate, type_command
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 WITH_TORCH = [pytest.mark.torch, pytest.mark.full]
-
-
-def type_command(place: Path, *words: object, status: int = 0) -> str:
-    run = running.complete(place, *words, module="hanse.cli.main")
-    assert run.process.returncode == status, run.diagnostics()
-    return (place / "stdout").read_text() + (place / "stderr").read_text()
-
-
-def simulate(place: Path, project: Path, *words: str) -> dict:
-    """Return the model's card, with the directory of the results."""
-    run = running.simulate(place, project, "--pool", *words, module="hanse.cli.main")
-    assert run.process.returncode == 0, run.diagnostics()
-    assert "come back unchanged" not in run.report["message"]
-    results = place / run.report["results"]
-    return json.loads((results / "card.json").read_text()) | {"results": results}
 
 
 @pytest.fixture(scope="module")

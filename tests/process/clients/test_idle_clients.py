@@ -10,8 +10,8 @@ import safetensors.numpy
 
 from tests.fakes import idling_app
 from tests.process import deaths, federations, running
-from tests.process.apps import test_scripts
-from tests.process.clients import test_ranks
+from tests.process.apps import script_projects
+from tests.process.clients import ranked_app
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -70,7 +70,9 @@ def test_under_secure_aggregation_the_hub_does_not_learn_of_the_stops(tmp_path) 
 
 @pytest.mark.full
 def test_a_script_that_cannot_be_stopped_logs_the_variable_that_prevents_it(tmp_path) -> None:
-    script = test_scripts.create_with_data(tmp_path, 2, further="self.lock = __import__('threading').Lock()")
+    script = script_projects.create_with_data(
+        tmp_path, 2, further="self.lock = __import__('threading').Lock()"
+    )
     run = running.simulate(tmp_path, script, "--set", "spec.client.stopAfterIdleSeconds=600", "--keep", "run")
     assert run.report["state"] == "Completed", run.diagnostics()
     lines = (tmp_path / "run/logs/north.client.log").read_text().splitlines()
@@ -87,7 +89,7 @@ def load_rows(context):
 """
 
 AWAITS_A_STOP = (
-    test_ranks.SERVER_APP.replace("model, 4)", "model, 4, evaluate_fn=wait_for_stop(context))")
+    ranked_app.SERVER_APP.replace("model, 4)", "model, 4, evaluate_fn=wait_for_stop(context))")
     + """
 import pathlib
 import time
@@ -106,14 +108,14 @@ def wait_for_stop(context):
 @pytest.mark.torch
 @pytest.mark.full
 def test_two_ranks_continue_with_their_own_state_and_generators_after_a_stop(tmp_path) -> None:
-    app = test_ranks.EXAMPLE + test_ranks.ROWS + NOTES_ITS_PROCESS
+    app = ranked_app.EXAMPLE + ranked_app.ROWS + NOTES_ITS_PROCESS
     stopping = {"server_app": AWAITS_A_STOP, "client": {"processes": 2, "stopAfterIdleSeconds": 1}}
     models = []
     for place, fields in ((tmp_path / "stopping", stopping), (tmp_path / "running", {})):
         place.mkdir()
-        run = test_ranks.simulate(place, app, **fields)
+        run = ranked_app.simulate(place, app, **fields)
         assert run.process.returncode == 0, run.diagnostics()
-        models.append(test_ranks.read_model(place / "kept/model.safetensors"))
+        models.append(ranked_app.read_model(place / "kept/model.safetensors"))
     assert "ClientIdle" in (tmp_path / "stopping/kept/logs/edge-1.log").read_text()
     assert models[0] == models[1]
 
@@ -151,8 +153,8 @@ start_client(server_address="127.0.0.1:1", client=Client().to_client())
 
 def simulate_script_with_a_file(tmp_path, *options: str, crashes: bool = False):
     client = KEEPS_STATE_IN_A_FILE.replace("CRASHES", str(crashes))
-    files = {"server.py": test_scripts.SERVER.replace("EDGES", "2"), "client.py": client}
-    run = running.simulate(tmp_path, test_scripts.create(tmp_path, files), "--keep", "run", *options)
+    files = {"server.py": script_projects.SERVER.replace("EDGES", "2"), "client.py": client}
+    run = running.simulate(tmp_path, script_projects.create(tmp_path, files), "--keep", "run", *options)
     assert run.report["state"] == "Completed", run.diagnostics()
     return run
 
@@ -199,9 +201,9 @@ start_client(server_address="127.0.0.1:1", client=Client().to_client())
 
 @pytest.mark.full
 def test_a_script_with_a_large_random_array_can_stop_only_if_it_is_seeded(tmp_path) -> None:
-    files = {"server.py": test_scripts.SERVER.replace("EDGES", "2"), "client.py": DRAWS_ITS_FEATURES}
+    files = {"server.py": script_projects.SERVER.replace("EDGES", "2"), "client.py": DRAWS_ITS_FEATURES}
     options = "--set", "spec.client.stopAfterIdleSeconds=600", "--keep", "run"
-    run = running.simulate(tmp_path, test_scripts.create(tmp_path, files), *options)
+    run = running.simulate(tmp_path, script_projects.create(tmp_path, files), *options)
     assert run.report["state"] == "Completed", run.diagnostics()
     unseeded, seeded = ((tmp_path / f"run/logs/{edge}.client.log").read_text() for edge in ("north", "south"))
     assert "cannot stop when idle" in unseeded

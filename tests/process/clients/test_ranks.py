@@ -3,56 +3,16 @@
 from __future__ import annotations
 
 import importlib.util
-import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any
 
 import pytest
-import safetensors.numpy
 
 from federation.models import round_history
-from tests.process import federations, running
+from tests.process.clients.ranked_app import EVALUATION, EXAMPLE, ROWS, SERVER_APP, read_model, simulate
 
 pytestmark = [pytest.mark.process, pytest.mark.torch, pytest.mark.full]
-
-PAGE = (Path(__file__).parents[3] / "docs/guide/several-gpus.md").read_text()
-EXAMPLE, EVALUATION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
-
-SERVER_APP = """
-import numpy as np
-from flwr.app import Array, ArrayRecord
-from flwr.serverapp import ServerApp
-from flwr.serverapp.strategy import FedAvg
-
-app = ServerApp()
-
-@app.main()
-def main(grid, context):
-    model = ArrayRecord({"weight": Array(np.zeros((1, 4), "f4")), "bias": Array(np.zeros(1, "f4"))})
-    FedAvg(fraction_evaluate=0, min_train_nodes=1, min_available_nodes=1).start(grid, model, 4)
-"""
-
-ROWS = """
-import pathlib
-from flwr.app import ConfigRecord
-
-RANK = int(os.environ["RANK"])
-torch.manual_seed(RANK)
-
-def load_rows(context):
-    count = context.state.setdefault("count", ConfigRecord({"steps": 0}))
-    count["steps"] += 1 + RANK
-    rows = torch.rand(9, 5) / count["steps"]
-    fault = pathlib.Path(context.run_config["signals"], f"fault-{RANK}-{count['steps']}")
-    if fault.exists():
-        action = fault.read_text()
-        fault.unlink()
-        exec(action)
-    return rows
-"""
-"""The rows depend on each rank's state and on its generator."""
 
 TORCHRUN_LOOP = """
 import types, safetensors.torch
@@ -64,24 +24,6 @@ if RANK == 0:
     safetensors.torch.save_file(weights, "torchrun.safetensors")
 dist.destroy_process_group()
 """
-
-
-def simulate(
-    place: Path, client_app: str, edges: int = 1, server_app: str = SERVER_APP, **fields: Any
-) -> running.Run:
-    spec = {
-        "app": {"source": {"path": "app"}, "runConfig": {"signals": str(place)}},
-        "clusters": {"minimum": edges},
-        "client": {"processes": 2},
-    }
-    files = federations.SimulationFiles(federations.honest(edges), spec | fields, server_app, client_app)
-    return running.simulate(
-        place, files.write(place / "scenario"), "--keep", place / "kept", module="hanse.cli.main"
-    )
-
-
-def read_model(path: Path) -> dict[str, bytes]:
-    return {name: array.tobytes() for name, array in safetensors.numpy.load_file(path).items()}
 
 
 def test_the_model_is_that_of_torchrun_although_ranks_fail(tmp_path: Path) -> None:

@@ -14,7 +14,7 @@ import pytest
 
 from hanse.apps import public_data
 from tests.fakes import handouts, terminal, tutorials
-from tests.process.apps import test_unused_data
+from tests.process.apps import own_data_app
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
@@ -97,8 +97,8 @@ def test_the_quickstart_trains_on_the_edges_images_under_the_owners_rules(tmp_pa
 def test_the_advised_call_reads_the_parts_that_hanse_new_has_written(tmp_path, start) -> None:
     """It takes the package `datasets` from this machine's index."""
     public = 'datasets.load_dataset("scikit-learn/iris")'
-    source = re.sub(r"(?s)if .*np.uint8\)", f"import datasets\n    rows = {public}", test_unused_data.APP)
-    project = test_unused_data.create_project(tmp_path, source, rows=201)
+    source = re.sub(r"(?s)if .*np.uint8\)", f"import datasets\n    rows = {public}", own_data_app.APP)
+    project = own_data_app.create_project(tmp_path, source, rows=201)
     (note,) = public_data.notes(project / "app")
     (project / "app/learn.py").write_text(source.replace(public, note.splitlines()[-1].strip()))
     environment = {"HANSE_AUTO_LOCK": "1", "HF_HOME": str(tmp_path / "cache")}

@@ -14,7 +14,7 @@ import pytest
 
 from tests.fakes import controlplane
 from tests.process import running
-from tests.unit.manifests import test_monitoring
+from tests.unit.manifests import monitoring_files
 
 pytestmark = [pytest.mark.process, pytest.mark.full]
 
@@ -77,12 +77,12 @@ def test_no_alert_fires_in_ten_hours_of_the_example(tmp_path: Path, edges: int) 
     assert len(drifts) == edges
     assert max(drifts) > 1.5, "the updates cancel"
     series["hanse_leader"] = ["1x600"]  # a simulation elects none
-    (tmp_path / "rules.yaml").write_text(json.dumps(test_monitoring.rule_groups()))
+    (tmp_path / "rules.yaml").write_text(json.dumps(monitoring_files.rule_groups()))
     fired = 'count by (alertname) (count_over_time(ALERTS{alertstate="firing"}[10h]))'
     case = {
         "interval": "1m",
         "input_series": [{"series": name, "values": " ".join(values)} for name, values in series.items()],
         "promql_expr_test": [{"expr": fired, "eval_time": "599m", "exp_samples": []}],
     }
-    tested = test_monitoring.promtool(tmp_path, "test", {"rule_files": ["rules.yaml"], "tests": [case]})
+    tested = monitoring_files.promtool(tmp_path, "test", {"rule_files": ["rules.yaml"], "tests": [case]})
     assert tested.returncode == 0, tested.stdout + tested.stderr

@@ -16,7 +16,7 @@ import yaml
 
 from tests.fakes import controlplane, waiting
 from tests.process import running
-from tests.unit.manifests import test_monitoring
+from tests.unit.manifests import monitoring_files
 from tools import debian
 
 pytestmark = [pytest.mark.process, pytest.mark.full]
@@ -54,7 +54,7 @@ def test_each_panel_has_data(tmp_path: Path) -> None:
         sys.executable, "-m", "hanse.cli.main", "simulate", str(hospitals),
         "--metrics-port", str(metrics_port), "--set", f"spec.app.runConfig.num-server-rounds={ROUNDS}",
     ]  # fmt: skip
-    empty = test_monitoring.panel_expressions()
+    empty = monitoring_files.panel_expressions()
     assert len(empty) > 15
 
     def all_have_data() -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shutil
 from pathlib import Path
 
@@ -10,33 +9,9 @@ import pytest
 
 import hanse
 from tests.process import federations
+from tests.process.pages.reported_app import CLIENT_APP, words
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
-
-CLIENT_APP = """
-import numpy as np
-from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
-from flwr.clientapp import ClientApp
-app = ClientApp()
-
-@app.train()
-def train(message, context):
-    own = context.node_config
-    sent = message.content["arrays"].items()
-    arrays = ArrayRecord({name: Array(np.full_like(array.numpy(), own["mean"])) for name, array in sent})
-    metrics = MetricRecord({"num-examples": own["rows"]})
-    return Message(RecordDict({"arrays": arrays, "metrics": metrics}), reply_to=message)
-
-@app.evaluate()
-def evaluate(message, context):
-    error = abs(float(message.content["arrays"]["bias"].numpy()[0]) - context.node_config["truth"])
-    metrics = MetricRecord({"error": error, "num-examples": 5})
-    return Message(RecordDict({"metrics": metrics}), reply_to=message)
-"""
-
-
-def words(page: Path) -> str:
-    return " ".join(re.sub("<[^>]*>", " ", page.read_text()).split())
 
 
 def test_each_cluster_trains_alone_with_an_app_that_waits_for_two(

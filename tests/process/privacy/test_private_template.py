@@ -19,7 +19,7 @@ import hanse
 from hanse.scaffolding import trainer_columns
 from tests.fakes import digits
 from tests.process import running
-from tests.process.templates import test_templates
+from tests.process.templates import predictor_calls
 
 pytestmark = [pytest.mark.torch, pytest.mark.process]
 
@@ -148,7 +148,7 @@ def test_a_regression_trains_under_masks_through_a_crash_and_answers(tmp_path: P
     card = json.loads(Path(run.report["results"], "card.json").read_text())
     assert card["kept_metrics"]["ServerEvaluate"]["metrics"]["loss"] < 0.2
     question = json.dumps([{"weight": 80, "shift": "night"}])
-    asking = [sys.executable, "-c", test_templates.ASK, run.report["results"], question]
+    asking = [sys.executable, "-c", predictor_calls.ASK, run.report["results"], question]
     assert json.loads(subprocess.check_output(asking, cwd=tmp_path))[0]["cost"] == pytest.approx(
         2100, rel=0.15
     )

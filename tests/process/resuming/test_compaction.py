@@ -6,7 +6,6 @@ A snapshot is taken at the end of each round here, where a real training has one
 from __future__ import annotations
 
 import contextlib
-import json
 import re
 import sqlite3
 from pathlib import Path
@@ -16,6 +15,7 @@ import pytest
 
 from coordinator.aggregator.journal import schema
 from tests.process import counting, deaths, federations, running
+from tests.process.resuming.killed_runs import killed, restored
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 
@@ -140,24 +140,6 @@ def scenario(place: Path, strategy: str, server_app: str = SERVER_APP, rounds: i
         federations.honest(2), spec, server_app, counting.CLIENT_APP, pyproject=pyproject
     )
     return directory.write(place / "scenario")
-
-
-def killed(place: Path, start: Any, path: Path, kills: dict[str, int], rule: str) -> running.Run:
-    """A run whose aggregator dies at these places."""
-    plan = deaths.Plan(place, kills, rule)
-    run: running.Run = start(
-        "simulate", path, "-o", "json", "--keep", place / "kept", environment=plan.environment
-    )
-    assert run.wait() == 0, run.diagnostics()
-    plan.assert_reached()
-    return run
-
-
-def restored(place: Path) -> list[int]:
-    """The rounds from which aggregators continued without aggregating them again."""
-    log = (place / "kept" / "logs" / "aggregator.log").read_text()
-    lines = (json.loads(line) for line in log.splitlines() if line.startswith("{"))
-    return [line["round"] for line in lines if line["event"] == "rounds restored"]
 
 
 @pytest.mark.parametrize("strategy", ["FedAvg", "FedAdam", "Decaying", "Private"])

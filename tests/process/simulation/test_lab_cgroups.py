@@ -10,10 +10,10 @@ import pytest
 from hanse.distribution import source
 from hanse.lab.bare import system
 from tests.fakes import guests
-from tests.process.agent import test_machine_service
+from tests.process.agent import service_guests
 
-pytestmark = [*test_machine_service.pytestmark, pytest.mark.full, pytest.mark.emulated]
-place = test_machine_service.place
+pytestmark = [*service_guests.pytestmark, pytest.mark.full, pytest.mark.emulated]
+place = service_guests.place
 
 SET_UP = """
 import pathlib, sys

@@ -15,9 +15,9 @@ import pytest
 from PIL import Image
 
 import hanse
-from tests.process.cli.test_handouts import simulate, type_command
-from tests.process.templates.test_templates import ASK
-from tests.process.templates.test_text_template import ask_pipeline
+from tests.process.cli.handout_steps import simulate, type_command
+from tests.process.templates.pipelines import ask_pipeline
+from tests.process.templates.predictor_calls import ASK
 
 pytestmark = [pytest.mark.process, pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(1800)]
 

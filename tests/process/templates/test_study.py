@@ -6,7 +6,6 @@ import csv
 import json
 import re
 import subprocess
-from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import numpy as np
@@ -14,46 +13,20 @@ import pytest
 
 import hanse
 from tests.fakes import handouts, studies
+from tests.process.templates import study_sites
+from tests.process.templates.study_sites import (
+    SITES,
+    changed,
+    numbers,
+    patients,
+    rows_of,
+    tables,
+    with_three_events,
+)
+
+study = study_sites.study
 
 pytestmark = [pytest.mark.conformance, pytest.mark.process]
-
-SITES = ("bern", "chur", "sion")
-
-
-@pytest.fixture(scope="module")
-def study() -> Iterator[Callable[..., dict]]:
-    with studies.runner() as run:
-        yield run
-
-
-def patients(rows: int = 360) -> dict[str, np.ndarray]:
-    draw = np.random.default_rng(0)
-    age, arm = draw.integers(30, 90, rows), draw.choice(["Drug", "placebo"], rows)
-    risk = 0.03 * (age - 60) - 0.7 * (arm == "Drug")
-    return {
-        "id": np.arange(rows) // 6 * 3 + np.arange(rows) % 3,  # two rows of each person, at one site
-        "age": age,
-        "arm": arm,
-        "income": draw.lognormal(18, 1, rows).round(),
-        "dose": draw.normal(2e-7, 1e-8, rows),
-        "days": draw.exponential(100 * np.exp(-risk)),
-        "died": np.where(draw.random(rows) < 1 / (1 + np.exp(-risk - 1)), 2, 1),
-    }
-
-
-def tables(columns: dict[str, np.ndarray]) -> dict[str, str]:
-    lines = [",".join(map(str, row)) for row in zip(*(own.tolist() for own in columns.values()), strict=True)]
-    return {site: "\n".join([",".join(columns), *lines[place::3]]) for place, site in enumerate(SITES)}
-
-
-def rows_of(text: str) -> dict[str, list[str]]:
-    return {first: rest for first, *rest in csv.reader(text.splitlines())}
-
-
-def numbers(result: dict, column: int) -> np.ndarray:
-    return np.array(
-        [float(row[column]) for term, row in rows_of(result["coefficients.csv"]).items() if term != "term"]
-    )
 
 
 def test_columns_of_any_size_give_the_least_squares_of_the_pooled_rows(study) -> None:
@@ -140,11 +113,6 @@ def test_many_levels_are_agreed_and_stay_text(study) -> None:
         for cell in row
     ]
     assert not any(cell.startswith("=") for cell in cells)
-
-
-def changed(**columns: Callable[[dict, np.ndarray], np.ndarray]) -> dict[str, str]:
-    table = patients()
-    return tables(table | {name: make(table, np.arange(360)) for name, make in columns.items()})
 
 
 @pytest.mark.promise("A study that has no result says why, and names the term")
@@ -255,10 +223,6 @@ def test_small_counts_leave_only_under_masks_that_the_owner_demands(study, rare,
     small = is_placebo[:12].sum()
     cell = f"{1 + small / is_placebo.sum():.3f} (" if "mean" in row else f"{small} ("
     assert rows_of(masked["table-1.csv"])[row][2].startswith(cell)
-
-
-def with_three_events() -> dict[str, str]:
-    return changed(died=lambda t, n: np.where(n % 3 == 2, 1 + (n < 9), t["died"]))
 
 
 @pytest.mark.promise("A refusal names the site, and each step that it names gives a result")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import base64
-import csv
 import datetime as dt
 import json
 import re
@@ -16,28 +15,13 @@ import numpy as np
 import pytest
 
 from tests.fakes import studies
-from tests.process.templates import test_study
-from tests.process.templates.test_study import changed, numbers, patients, rows_of, tables
+from tests.process.templates import study_sites
+from tests.process.templates.study_results import least_squares, records, warnings_of, without_ids
+from tests.process.templates.study_sites import changed, numbers, patients, rows_of, tables
 
 pytestmark = [pytest.mark.conformance, pytest.mark.process]
 
-study = test_study.study
-
-
-def warnings_of(result: dict) -> str:
-    return " ".join(json.loads(result["data-use.json"])["warnings"])
-
-
-def records(result: dict, file: str) -> list[dict[str, str]]:
-    return list(csv.DictReader(result[file].splitlines()))
-
-
-def without_ids(table: dict[str, np.ndarray]) -> dict[str, np.ndarray]:
-    return {name: values for name, values in table.items() if name != "id"}
-
-
-def least_squares(outcome: np.ndarray, *columns: np.ndarray) -> np.ndarray:
-    return np.linalg.lstsq(np.column_stack([np.ones(len(outcome)), *columns]), outcome, rcond=None)[0]
+study = study_sites.study
 
 
 @pytest.mark.promise("A plan's criteria, derived columns and further models give the fits of those rows")
@@ -463,7 +447,7 @@ def test_a_lowered_limit_prints_no_events_of_further_models(study) -> None:
 
 def test_masks_lift_nothing_at_a_site_that_withholds_a_model(study) -> None:
     """The sum with sion, less the sum without it, would be its three events."""
-    sites, masked = test_study.with_three_events(), {"hanse.masked": True}
+    sites, masked = study_sites.with_three_events(), {"hanse.masked": True}
     config = {"formula": "died ~ age + arm", "family": "binomial"}
     assert "error" not in study(sites, masked, models="crude: died ~ arm", **config)
 

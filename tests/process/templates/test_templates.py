@@ -19,17 +19,9 @@ from typer import testing
 from hanse.cli import root
 from tests.fakes import saved_tables
 from tests.process import running
+from tests.process.templates.predictor_calls import ASK
 
 pytestmark = [pytest.mark.torch, pytest.mark.process]
-
-ASK = """
-import pathlib, sys
-from federation.models import stored_models
-from federation.serving import protocol, server
-model = server.load(stored_models.open_model(pathlib.Path(sys.argv[1])), pathlib.Path("study/app"))
-request = model.predictor.read(protocol.Body(sys.argv[2].encode()))
-print(protocol.write("m", "1", request, model.predictor(request.inputs)).data.decode())
-"""
 FRUITS = {"apple": (150, "Red"), "lemon": (150, "yellow"), "melon": (900, "yellow")}
 
 

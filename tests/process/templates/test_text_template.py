@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import importlib.util
 import json
 import re
 import subprocess
 import sys
-import sysconfig
 import urllib.request
 from pathlib import Path
 from typing import Any
@@ -18,19 +16,10 @@ import hanse
 from hanse.scaffolding import text_template
 from tests.fakes import handouts
 from tests.process import running
-from tests.process.cli.test_handouts import simulate, type_command
+from tests.process.cli.handout_steps import simulate, type_command
+from tests.process.templates.pipelines import QUESTION, ask_pipeline
 
 pytestmark = [pytest.mark.process, pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(1800)]
-
-QUESTION = "Our new lamp was charged twice."
-WITHOUT_HANSE = """
-import importlib.util, json, sys
-sys.path.append(sys.argv[1])
-assert importlib.util.find_spec("federation") is None
-import transformers
-task, directory, text, options = json.loads(sys.argv[2])
-print(json.dumps(transformers.pipeline(task, directory)(text, **options)[0]))
-"""
 
 
 def create(place: Path, kind: str, texts_at_d: int = 0, **columns: str) -> Path:
@@ -70,14 +59,6 @@ def configure(project: Path, **settings: object) -> None:
     file = project / "training.yaml"
     lines = "".join(f"\n      {key.replace('_', '-')}: {value}" for key, value in settings.items())
     file.write_text(re.sub(r"\n +tune: .*", lines, file.read_text()))
-
-
-def ask_pipeline(task: str, results: Path, text: str = QUESTION, **options: object) -> dict[str, Any]:
-    """Without `site`, Python has the libraries, and lacks the path by which it finds Hanse."""
-    assert importlib.util.find_spec("federation")
-    question = json.dumps([task, str(results), text, options])
-    command = [sys.executable, "-I", "-S", "-c", WITHOUT_HANSE, sysconfig.get_path("purelib"), question]
-    return json.loads(subprocess.check_output(command, cwd=results.parent))
 
 
 def ask_server(results: Path) -> dict[str, Any]:

@@ -12,30 +12,9 @@ from arro3 import core, io
 from edge_agent.parts import division_files, partitioning, persons
 from federation.api import dataset_privacy
 from tests.fakes import saved_tables
+from tests.unit.edge_agent.divided_programs import PARTS, divided
 
-PARTS = 5
 PANDAS_FILE = Path(__file__).parents[2] / "golden" / "pandas-patients.parquet"
-
-
-def divided(directory: Path, files: dict[str, str | bytes], *, named=(), digest=None, **privacy):
-    """Return the files of each part."""
-    for name, content in files.items():
-        path = directory / "data" / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_bytes(content.encode() if isinstance(content, str) else content)
-    order = division_files.PartitionRequest(
-        source=directory / "data",
-        privacy=dataset_privacy.DatasetPrivacy(parts=PARTS, **privacy),
-        secret="of this test",
-        named_files=named,
-        targets={part: directory / str(part) for part in range(PARTS)},
-        numbered_digest=digest,
-    )
-    partitioning.divide(order)
-    return [
-        {str(path.relative_to(target)): path.read_bytes() for path in target.rglob("*") if path.is_file()}
-        for target in order.targets.values()
-    ]
 
 
 @pytest.mark.parametrize(

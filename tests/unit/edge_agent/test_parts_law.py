@@ -13,7 +13,7 @@ import pytest
 from arro3 import core, io
 
 from edge_agent.parts import persons
-from tests.unit.edge_agent.test_parts import divided
+from tests.unit.edge_agent.divided_programs import divided
 
 NUMBERS = ["1", "61", "0.5", "1250", "-3"]
 WORDS = ["f", "m", "smoker", "flu"]

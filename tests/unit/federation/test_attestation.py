@@ -20,7 +20,7 @@ from federation.runtime import interface
 from federation.trust import certificates
 from hanse.cli import root
 from tests.fakes import confidential, pretended_chip
-from tests.unit.federation.policy.test_members import LAX, decide
+from tests.unit.federation.policy.member_rules import LAX, decide
 
 NOW = dt.datetime(2026, 12, 1, tzinfo=dt.UTC)
 STRICT = {"name": "attested", "privacy": {"attestation": {}}}

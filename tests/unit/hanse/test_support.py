@@ -12,9 +12,9 @@ import pytest
 from edge_agent.agent.machine import agent_status
 from hanse.support import data_texts, redaction
 from tests.fakes import api_server, resources, terminal
-from tests.unit.hanse.cli.training import test_trainings
+from tests.unit.hanse.cli.training import hub_terminals
 
-hub = test_trainings.hub
+hub = hub_terminals.hub
 
 KEY = "-----BEGIN PRIVATE KEY-----\nPLANTED1\n-----END PRIVATE KEY-----"
 LINES = [
@@ -61,7 +61,7 @@ def bundle_of(server: api_server.ApiServer, path: pathlib.Path, *words: str) -> 
 
 @pytest.mark.promise("A support bundle has no keys or tokens, and an edge's has no logs of apps unless asked")
 def test_an_edges_bundle_has_no_secret_and_no_row(
-    hub: test_trainings.ContextTerminal, tmp_path: pathlib.Path
+    hub: hub_terminals.ContextTerminal, tmp_path: pathlib.Path
 ) -> None:
     server = hub.server
     for manifest in (
@@ -98,7 +98,7 @@ def test_an_edges_bundle_has_no_secret_and_no_row(
 
 
 def test_bundles_of_a_hub_and_a_training_have_no_secret_and_name_what_is_missing(
-    hub: test_trainings.ContextTerminal,
+    hub: hub_terminals.ContextTerminal,
     tmp_path: pathlib.Path,
 ) -> None:
     app = {"source": {"path": "."}, "runConfig": {"hf-token": "PLANTED0", "rate": "0.1"}}
@@ -131,7 +131,7 @@ PATIENT = "scans/Rosa_Lind/ct.dcm"
 
 
 def test_an_edges_bundle_names_no_file_of_the_data_and_keeps_hanses_sentences(
-    hub: test_trainings.ContextTerminal, tmp_path: pathlib.Path
+    hub: hub_terminals.ContextTerminal, tmp_path: pathlib.Path
 ) -> None:
     conditions = [
         {"type": "Available", "status": "False", "reason": "FetchFailed", "message": f"{PATIENT} is denied"},
@@ -170,7 +170,7 @@ def test_the_files_of_a_machines_agent_name_no_file_of_the_data() -> None:
 
 
 def test_a_trainings_bundle_has_the_coordinators_lines_about_it_and_no_others(
-    hub: test_trainings.ContextTerminal, tmp_path: pathlib.Path
+    hub: hub_terminals.ContextTerminal, tmp_path: pathlib.Path
 ) -> None:
     hub.do(operator.methodcaller("create", pod("leader", "hanse-system", "coordinator")))
     training = hub.do(operator.methodcaller("create", resources.training("risk", "heart", dataset="d")))

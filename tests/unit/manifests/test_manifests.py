@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
-import pathlib
 import re
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
@@ -20,24 +18,7 @@ from federation.api import resources, training
 from federation.system import version
 from hanse.api_server import kube_api
 from tests.fakes import fast_yaml, permissions
-
-ROOT = pathlib.Path(__file__).parents[3]
-FILES = sorted((ROOT / "manifests").glob("**/*.yaml"))
-
-
-def objects(file: pathlib.Path) -> Iterator[dict[str, Any]]:
-    for manifest in fast_yaml.load_all(file.read_text()):
-        if manifest and manifest.get("kind") not in ("Kustomization", "Component", None):
-            yield manifest
-
-
-def pod_specs() -> list[Any]:
-    return [
-        pytest.param(manifest["spec"]["template"]["spec"], id=manifest["metadata"]["name"])
-        for file in FILES
-        for manifest in objects(file)
-        if manifest["kind"] == "Deployment"
-    ]
+from tests.unit.manifests.pod_templates import FILES, ROOT, objects, pod_specs
 
 
 @pytest.mark.parametrize("spec", pod_specs())

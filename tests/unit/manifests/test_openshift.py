@@ -15,8 +15,8 @@ from federation.runtime import pods
 from hanse.edge.datasets import uploads
 from hanse.hub import downloads
 from tests.fakes import client_pods
-from tests.unit.edge_agent.agent.datasets import test_buckets as datasets
-from tests.unit.manifests import test_manifests
+from tests.unit.edge_agent.agent.datasets import bucket_fetches as datasets
+from tests.unit.manifests import pod_templates
 
 OPENSHIFT = pods.Platform(assigns_users=True)
 VOLUMES = {
@@ -38,7 +38,7 @@ def made() -> list[Any]:
     ]
 
 
-@pytest.mark.parametrize("spec", [*test_manifests.pod_specs(), *made()])
+@pytest.mark.parametrize("spec", [*pod_templates.pod_specs(), *made()])
 def test_restricted_v2_admits_every_pod(spec: dict[str, Any]) -> None:
     """Without a permission from the cluster's administrator."""
     containers = [*spec.get("initContainers", ()), *spec["containers"]]

@@ -13,7 +13,7 @@ from coordinator.aggregator.journal import database, entries, message_ids, repla
 from coordinator.aggregator.rounds import events
 from federation.wire import hanse_pb2 as pb
 from federation.wire import outbox, state_marks
-from tests.unit.coordinator.aggregator.journal.test_retention import snapshot
+from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 NODE = 0x1F
 

@@ -15,8 +15,8 @@ from edge_agent.policy import decision as policy
 from federation.api.reasons import ClusterReason
 from federation.api.release import Release
 from federation.wire.assignment_states import AssignmentState
-from tests.unit.edge_agent.agent import test_lifecycle as plain
-from tests.unit.edge_agent.agent.test_lifecycle import FETCHED, ISSUED, LATER, NO, UID, decided, wanted
+from tests.unit.edge_agent.agent import lifecycle_events as plain
+from tests.unit.edge_agent.agent.lifecycle_events import FETCHED, ISSUED, LATER, NO, UID, decided, wanted
 
 ADDRESSED = dataclasses.replace(plain.ADDRESSED, idle_seconds=30)
 MOVED = dataclasses.replace(plain.MOVED, idle_seconds=30)

@@ -7,7 +7,7 @@ import pytest
 from edge_agent.agent import events, instructions
 from federation.api import queues, reasons
 from federation.api.release import Release
-from tests.unit.edge_agent.agent.test_lifecycle import (
+from tests.unit.edge_agent.agent.lifecycle_events import (
     ADDRESSED,
     UID,
     YES,
@@ -17,7 +17,7 @@ from tests.unit.edge_agent.agent.test_lifecycle import (
     running,
     wanted,
 )
-from tests.unit.edge_agent.policy.test_decision import decide
+from tests.unit.edge_agent.policy.policy_requests import decide
 
 QUEUED = events.ClientWaiting(UID, reasons.ClusterReason.WAITING_FOR_QUOTA, "It waits.")
 STARTED = events.ClientStarted(UID)

@@ -11,7 +11,7 @@ from edge_agent.policy import decision as policy
 from federation.api.reasons import ClusterReason
 from federation.api.release import Release
 from federation.wire import hanse_pb2 as pb
-from tests.unit.edge_agent.agent.test_lifecycle import ADDRESSED, FETCHED, ISSUED, UID, YES, died, wanted
+from tests.unit.edge_agent.agent.lifecycle_events import ADDRESSED, FETCHED, ISSUED, UID, YES, died, wanted
 
 OUT_OF_MEMORY = events.ClientExited(
     UID, None, "the client used too much.", reason=ClusterReason.OUT_OF_MEMORY

@@ -17,11 +17,11 @@ from edge_agent.policy import decision as policy
 from federation.api.reasons import ClusterReason
 from federation.api.release import Release
 from federation.wire import hanse_pb2 as pb
-from tests.unit.edge_agent.agent import test_lifecycle
-from tests.unit.edge_agent.agent.test_lifecycle import UID, wanted
+from tests.unit.edge_agent.agent import lifecycle_events
+from tests.unit.edge_agent.agent.lifecycle_events import UID, wanted
 
 TICK_SECONDS, LIMIT_SECONDS = 10, 60
-ASSIGNMENT = dataclasses.replace(test_lifecycle.ADDRESSED, idle_seconds=30)
+ASSIGNMENT = dataclasses.replace(lifecycle_events.ADDRESSED, idle_seconds=30)
 PLAIN = policy.Allowed("gpu", idle_seconds=30, idle_limit_seconds=LIMIT_SECONDS, idle_rule="gpu")
 FILTERED = dataclasses.replace(PLAIN, release=Release())
 HELLO = pb.ClientFrame(hello=pb.ClientHello(readiness=pb.StopReadiness()))
@@ -143,14 +143,14 @@ class Cluster:
         to_do = self.agent.handle(self.now, seen, *happened)
         for task in to_do + self.agent.handle(self.now, events.Decided(UID, self.decision), seen):
             if isinstance(task, instructions.FetchBundle):
-                self.happened.append(test_lifecycle.FETCHED)
+                self.happened.append(lifecycle_events.FETCHED)
             elif isinstance(task, instructions.RequestCertificate):
-                self.happened.append(test_lifecycle.ISSUED)
+                self.happened.append(lifecycle_events.ISSUED)
             elif isinstance(task, instructions.StartClient):
                 assert self.pod is None
                 self.pod = Pod(self.pull_ticks)
             elif isinstance(task, instructions.StopClient):
-                self._end_pod(test_lifecycle.died(143))
+                self._end_pod(lifecycle_events.died(143))
         if not self.agent.appears_running(UID):
             self._disconnect()
             self.gate = None
@@ -166,7 +166,7 @@ class Cluster:
             case "failing disk" | "working disk":
                 self.set_disk(move == "working disk")
             case "crash":
-                self.evict(test_lifecycle.died(), ASSIGNMENT.maximum_restarts)
+                self.evict(lifecycle_events.died(), ASSIGNMENT.maximum_restarts)
             case "send" | "evict" | "preempt" | "restart_agent":
                 getattr(self, move)()
         for _ in range(ticks):

@@ -8,7 +8,7 @@ import pytest
 from edge_agent.gate.masking import consent
 from federation.masks import member, messages
 from tests.fakes import system_calls
-from tests.unit.federation.masks.test_masking_protocol import MaskedRound
+from tests.unit.federation.masks.masked_rounds import MaskedRound
 
 NOISE = messages.Noise(step=0.5, sigma=9)
 

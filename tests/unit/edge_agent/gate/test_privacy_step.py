@@ -21,7 +21,7 @@ from federation.api.release import MetricRounds, Release
 from federation.masks import messages, rules
 from federation.policy.members import Masks
 from tests.fakes import filtered_edge, system_calls
-from tests.unit.edge_agent.gate.test_privacy import PrivateEdge, protection, values
+from tests.unit.edge_agent.gate.private_edges import PrivateEdge, protection, values
 
 DEMANDED = Masks(known_keys=())
 

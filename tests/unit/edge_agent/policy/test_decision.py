@@ -11,37 +11,9 @@ from edge_agent.policy import combining, rules
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
 from federation.api import reasons
+from tests.unit.edge_agent.policy.policy_requests import DIGEST, NOW, REQUEST, decide, make_policy
 
-NOW = dt.datetime(2026, 3, 3, 12, 0, tzinfo=dt.UTC)  # a Tuesday
-DIGEST = "sha256:" + "9f" * 32
 Reason = reasons.ClusterReason
-
-REQUEST = policy.Request(
-    hub="hub.example",
-    cluster="budapest",
-    namespace="cardiology",
-    training="hospitals",
-    dataset="heart-disease",
-    app_digest=DIGEST,
-    image="registry.example/hanse/client:0.1",
-    own_image="registry.example/hanse/client:0.1",
-    strategy="FedAvg",
-    rounds=20,
-    declared_examples=294,
-)
-
-
-def make_policy(*stated: dict, name: str = "owner", annotations: dict | None = None) -> api.EdgePolicy:
-    return api.EdgePolicy.model_validate(
-        {
-            "metadata": {"name": name, "annotations": annotations or {}},
-            "spec": {"rules": [{"name": "cardiology-only", **rule} for rule in stated]},
-        }
-    )
-
-
-def decide(*stated: dict, now: dt.datetime = NOW, **changes: object) -> policy.Decision:
-    return combining.decide(dataclasses.replace(REQUEST, **changes), [make_policy(*stated)], now)
 
 
 def test_without_a_policy_nothing_runs() -> None:

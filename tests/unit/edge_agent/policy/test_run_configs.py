@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from edge_agent.policy import combining, decision
-from tests.unit.edge_agent.policy.test_decision import DIGEST, NOW, REQUEST, make_policy
+from tests.unit.edge_agent.policy.policy_requests import DIGEST, NOW, REQUEST, make_policy
 
 RULE = {
     "name": "read",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterator
 from typing import Any
 
 import numpy as np
@@ -13,9 +13,7 @@ from flwr.supercore.logger import FLOWER_LOGGER
 
 from federation.flower import kept_rounds, watch
 from tests.fakes import watched_strategies
-from tests.unit.federation.flower import test_kept_rounds as kept
-
-ROUNDS = 5
+from tests.unit.federation.flower.checkpoint_keepers import ROUNDS, MemoryKeeper
 
 
 class Growing(FedAvg):
@@ -43,21 +41,6 @@ class Growing(FedAvg):
                 train_config["rounds"] = self.done  # type: ignore[index]
                 checkpoints.reached(self.done, result, under_way=[f"m{self.done}"])
         return result
-
-
-class MemoryKeeper(kept.MemoryKeeper):
-    """Remembers what was said to be under way."""
-
-    def begins(
-        self, roots: Mapping[str, object], num_rounds: int, *, sends_again: bool = False
-    ) -> kept_rounds.Past:
-        assert (sends_again, num_rounds) == (True, ROUNDS)
-        self.under_way: list[str] = []
-        return super().begins(roots, num_rounds)
-
-    def ended(self, server_round: int, roots: Mapping[str, object], under_way: Iterable[str] = ()) -> None:
-        self.under_way += under_way
-        super().ended(server_round, roots)
 
 
 @pytest.fixture(autouse=True)

@@ -18,6 +18,7 @@ from hypothesis.extra import numpy as st_numpy
 
 from federation.analytics.settings import Settings
 from federation.flower import object_state
+from tests.unit.federation.flower.object_restarts import again
 
 PLAIN = st.none() | st.booleans() | st.integers() | st.floats(allow_nan=False) | st.text() | st.binary()
 KEYS = st.text() | st.integers() | st.tuples(st.integers(), st.text())
@@ -47,16 +48,6 @@ class Thing:
 def origins(**roots: object) -> object_state.Origins:
     """As a start begins with these."""
     return object_state.Origins(roots, lambda name: name == __name__)
-
-
-def again(serialized: object_state.Written, fresh: object_state.Origins) -> dict[str, Any]:
-    """Read what was written into fresh objects."""
-    blobs = [bytes(blob.data) for blob in serialized.blobs]  # type: ignore[arg-type]
-
-    def make(number: int, dtype: str, shape: tuple[int, ...], stype: str) -> Array:
-        return Array(dtype, shape, stype, blobs[number])
-
-    return object_state.read(serialized.state, fresh, make)
 
 
 def same(actual: Any, want: Any) -> bool:

@@ -24,7 +24,7 @@ from federation import http_requests
 from federation.kube import client, errors, kubeconfig, login_plugin, logins
 from federation.trust import identity
 from tests.fakes import certificates, wrong_servers
-from tests.unit.federation.api.text.test_yaml_text import NODES
+from tests.unit.federation.api.text.yaml_nodes import NODES
 
 AUTHORITY = certificates.Authority()
 CA_DATA = base64.b64encode(AUTHORITY.bundle_pem).decode()

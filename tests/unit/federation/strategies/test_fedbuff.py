@@ -22,7 +22,7 @@ from federation.flower import messages as flower_messages
 from federation.strategies import FedBuff, fedbuff
 from tests.fakes import exchange as fakes
 from tests.fakes import watched_strategies
-from tests.unit.federation.flower import test_checkpoints
+from tests.unit.federation.flower import checkpoint_keepers
 
 Vector = np.ndarray[Any, Any]
 
@@ -313,20 +313,20 @@ class Heard(Fleet):
 def test_it_goes_on_from_each_version(strategy: type[FedBuff]) -> None:
     """The model is the same, and what is sent then, or again, is what was sent."""
 
-    def play(keeper: test_checkpoints.MemoryKeeper) -> tuple[bytes, list[str]]:
+    def play(keeper: checkpoint_keepers.MemoryKeeper) -> tuple[bytes, list[str]]:
         host.seed(1)
         watching, fleet = watch.install(watched_strategies.Recorder(), keeper), Heard()
         try:
-            result = strategy(buffer_size=2).start(fleet, model(), num_rounds=test_checkpoints.ROUNDS)
+            result = strategy(buffer_size=2).start(fleet, model(), num_rounds=checkpoint_keepers.ROUNDS)
         finally:
             watching.remove()
         return result.arrays["w"].data, fleet.said
 
-    first = test_checkpoints.MemoryKeeper()
+    first = checkpoint_keepers.MemoryKeeper()
     want, calls = play(first)
-    assert first.under_way == ["m1", "m2"] * (test_checkpoints.ROUNDS - 1)
+    assert first.under_way == ["m1", "m2"] * (checkpoint_keepers.ROUNDS - 1)
     for version in list(first.kept):
-        resumed, again = play(test_checkpoints.MemoryKeeper(version, first.kept))
+        resumed, again = play(checkpoint_keepers.MemoryKeeper(version, first.kept))
         assert resumed == want
         assert again == calls[:2] + calls[-len(again) + 2 :]
 

@@ -11,19 +11,10 @@ from federation.trust import authorisation, certificates, interceptors
 from federation.trust.identity import ClusterIdentity
 from federation.wire.denials import Denied, Reason
 from tests.fakes import certificates as fakes
+from tests.unit.federation.trust.call_contexts import Context
 
 AUTHORITY = fakes.Authority()
 ZURICH = ClusterIdentity(fakes.TRUST_DOMAIN, "zurich")
-
-
-class Context:
-    """A servicer context with a connection's properties, as gRPC names them."""
-
-    def __init__(self, **properties: list[bytes]) -> None:
-        self._properties = properties
-
-    def auth_context(self) -> dict[str, list[bytes]]:
-        return self._properties
 
 
 def admit(**properties: list[bytes]) -> Any:

@@ -6,31 +6,11 @@ import pytest
 
 from federation.apps import config, errors
 from hanse.apps import needs, script_checks
-from hanse.partitions import schemes
-from hanse.scaffolding import projects
 from hanse.session.errors import Refused
-from hanse.session.reporter import Reporter
 from hanse.simulation.local import preflight, scenario
+from tests.unit.hanse.apps.adopted_scripts import CLIENT, SERVER, create
 
-SERVER = "import flwr as fl\nfl.server.start_server()\n"
-CLIENT = "from flwr.client import start_client as run\nrun(client=None)\n"
 COMPONENTS = '[tool.flwr.app.components]\nclientapp = "a:client"\n'
-
-
-class Notes(Reporter):
-    text = ""
-
-    def note(self, text: str) -> None:
-        self.text += f"{text}\n"
-
-
-def create(place: Path, files: dict[str, str | bytes]) -> tuple[config.AppConfig, scenario.Scenario, str]:
-    for name, content in files.items():
-        (place / "code" / name).parent.mkdir(parents=True, exist_ok=True)
-        (place / "code" / name).write_bytes(content.encode() if isinstance(content, str) else content)
-    notes = Notes()
-    projects.create(place / "mine", place / "code", None, None, schemes.Scheme(), reporter=notes)
-    return config.load(place / "mine/app"), scenario.read(place / "mine"), notes.text
 
 
 def test_arguments_and_variables_are_filled_by_their_names(tmp_path: Path) -> None:

@@ -11,9 +11,9 @@ from federation.trust import identity
 from hanse.apps import blobs, cache, indexes, locking
 from hanse.session.session import Session
 from tests.fakes import certificates, package_index
-from tests.unit.hanse.apps import test_locking
+from tests.unit.hanse.apps import locked_apps
 
-index = test_locking.index
+index = locked_apps.index
 
 
 def write(file: Path, text: str) -> None:
@@ -48,7 +48,7 @@ def test_an_extra_index_of_pip_hides_no_newer_version(
         extra.add("curves")
         monkeypatch.delenv("UV_INDEX")
         monkeypatch.setenv("PIP_EXTRA_INDEX_URL", f"http://{extra.address}/simple")
-        assert locking.write(Session(), test_locking.write_app(tmp_path, "curves")).versions == {
+        assert locking.write(Session(), locked_apps.write_app(tmp_path, "curves")).versions == {
             "curves": "2.0"
         }
 
@@ -70,7 +70,7 @@ def test_a_companys_ca_in_pip_conf_serves_the_lock_and_the_download(
             monkeypatch.delenv(name, raising=False)
         monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
         monkeypatch.setenv("NO_PROXY", "localhost")
-        app = test_locking.write_app(tmp_path, "inhouse")
+        app = locked_apps.write_app(tmp_path, "inhouse")
         blobs.fetch(Session(), app, locking.write(Session(), app).blobs)
         assert private.downloads
 
@@ -94,7 +94,7 @@ def test_pips_proxy_serves_the_lock_and_the_download(
         monkeypatch.delenv(name, raising=False)
         monkeypatch.delenv(name.lower(), raising=False)
     monkeypatch.setenv("PIP_CONFIG_FILE", str(tmp_path / "pip.conf"))
-    app = test_locking.write_app(tmp_path, "curves")
+    app = locked_apps.write_app(tmp_path, "curves")
     lock = locking.write(Session(), app)
     blobs.fetch(Session(), app, lock.blobs)
     assert cache.has(lock.blobs[0])
@@ -110,7 +110,7 @@ def test_a_login_in_uv_toml_also_serves_the_download(
     )
     monkeypatch.setenv("XDG_CONFIG_HOME", str(tmp_path))
     monkeypatch.delenv("UV_DEFAULT_INDEX")
-    app = test_locking.write_app(tmp_path, "curves")
+    app = locked_apps.write_app(tmp_path, "curves")
     lock = locking.write(Session(), app)
     blobs.fetch(Session(), app, lock.blobs)
     assert cache.has(lock.blobs[0])

@@ -10,7 +10,7 @@ import pytest
 
 from hanse.apps import local_wheels, packing
 from hanse.session.errors import Refused
-from tests.unit.hanse.apps.test_locking import write_app
+from tests.unit.hanse.apps.locked_apps import write_app
 
 
 def test_near_wheels_are_copied_and_far_ones_get_a_new_path(tmp_path: Path) -> None:

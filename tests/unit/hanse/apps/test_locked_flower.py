@@ -10,10 +10,10 @@ from federation.apps import lock as locks
 from hanse.apps import host_conflicts, locking, on_clusters
 from hanse.session.errors import Refused
 from tests.fakes import earlier_releases, other_flowers, resources
-from tests.unit.hanse.apps import test_locking
-from tests.unit.hanse.apps.test_locking import IMAGES, write_app
+from tests.unit.hanse.apps import locked_apps
+from tests.unit.hanse.apps.locked_apps import IMAGES, write_app
 
-index, notes, session = test_locking.index, test_locking.notes, test_locking.session
+index, notes, session = locked_apps.index, locked_apps.notes, locked_apps.session
 
 
 def test_an_automatic_lock_keeps_hanses_flower_and_stays_valid(tmp_path, session) -> None:

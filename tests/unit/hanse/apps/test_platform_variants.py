@@ -15,10 +15,10 @@ from hanse.apps import blobs, cache, locking, needs, resolver
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 from tests.fakes import package_index
-from tests.unit.hanse.apps import test_locking
-from tests.unit.hanse.apps.test_locking import Notes, write_app
+from tests.unit.hanse.apps import locked_apps
+from tests.unit.hanse.apps.locked_apps import Notes, write_app
 
-index, notes, session = test_locking.index, test_locking.notes, test_locking.session
+index, notes, session = locked_apps.index, locked_apps.notes, locked_apps.session
 
 
 def taken(lock: locks.Lock, python: str = "3.11", *, has_gpu: bool = False) -> set[str]:

@@ -20,11 +20,11 @@ from hanse.simulation import app_environments
 from hanse.simulation.local import scenario
 from tests.fakes import package_index, wheels
 from tests.process import federations
-from tests.unit.hanse.apps import test_locking
-from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
-from tests.unit.hanse.apps.test_locking import Notes, write_app
+from tests.unit.hanse.apps import locked_apps
+from tests.unit.hanse.apps.adopted_scripts import CLIENT, SERVER, create
+from tests.unit.hanse.apps.locked_apps import Notes, write_app
 
-index, notes, session = test_locking.index, test_locking.notes, test_locking.session
+index, notes, session = locked_apps.index, locked_apps.notes, locked_apps.session
 
 LIBRARY = """
 import os, pathlib

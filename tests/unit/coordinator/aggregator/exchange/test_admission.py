@@ -7,7 +7,7 @@ from federation.trust import identity as identities
 from federation.wire import hanse_pb2 as pb
 from federation.wire.denials import Denied, Reason
 from tests.fakes import certificates as fakes
-from tests.unit.federation.trust.test_guard import Context
+from tests.unit.federation.trust.call_contexts import Context
 
 AUTHORITY = fakes.Authority()
 ISSUED_AT = int(AUTHORITY.now.timestamp())

@@ -19,8 +19,8 @@ from coordinator.aggregator.resume import call_history
 from federation.wire import hanse_pb2 as pb
 from tests.fakes.journals import FACTS, again
 from tests.unit.coordinator.aggregator.journal.conftest import closed, nodes, pushed, received
-from tests.unit.coordinator.aggregator.journal.test_reader import change, damages, insertion, played
-from tests.unit.coordinator.aggregator.journal.test_retention import snapshot
+from tests.unit.coordinator.aggregator.journal.damaged_journals import change, damages, insertion, played
+from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 Recovered = list[tuple[str, bytes]]
 ROUNDS = 10

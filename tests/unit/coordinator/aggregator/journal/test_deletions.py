@@ -22,7 +22,7 @@ from tests.unit.coordinator.aggregator.journal.conftest import (
     pushed,
     received,
 )
-from tests.unit.coordinator.aggregator.journal.test_retention import snapshot
+from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 DATA = b"x" * 20_000
 BATCH = pushed("b1", "a", ZURICH.node)

@@ -13,7 +13,7 @@ from coordinator.aggregator.journal import database, entries
 from tests.fakes import power
 from tests.fakes.journals import FACTS, again, stored, with_array
 from tests.unit.coordinator.aggregator.journal.conftest import closed, nodes, pushed
-from tests.unit.coordinator.aggregator.journal.test_retention import snapshot
+from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 JOURNAL = "journals/uid-3"
 SYNCHRONOUS_FULL = 2

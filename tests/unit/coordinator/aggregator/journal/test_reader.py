@@ -14,40 +14,12 @@ from tests.fakes.journals import FACTS, with_array
 from tests.unit.coordinator.aggregator.journal.conftest import (
     BASEL,
     ZURICH,
-    closed,
     nodes,
     outcomes,
     pushed,
     received,
 )
-
-
-def damages(directory: Path) -> list[str]:
-    """What `verify` finds."""
-    return [finding["what"] for finding in round_report.document(directory, arrays=True)["damages"]]
-
-
-def played(directory: Path) -> list[entries.Any]:
-    """A journal of two rounds; the second is not over."""
-    opened = database.Journal(directory, FACTS)
-    first, second = pushed("b1", "a"), pushed("b2", "c", number=2)
-    refused = received("b1-9", BASEL.node).model_copy(
-        update={"verdict": entries.RefusedReply(reason="NotFinite", message="NaN in layer 1")}
-    )
-    appended = [
-        nodes(),
-        first,
-        with_array(opened, "b1-7", b"g" * 100_000),
-        refused,
-        closed(first),
-        entries.Resumed(at_unix=0.0),
-        second,
-        received("b2-7"),
-    ]
-    for entry in appended:
-        opened.append(entry)
-    opened.close()
-    return appended
+from tests.unit.coordinator.aggregator.journal.damaged_journals import change, damages, insertion, played
 
 
 def state_of(directory: Path) -> dict[str, tuple[int, bytes]]:
@@ -59,18 +31,6 @@ def state_of(directory: Path) -> dict[str, tuple[int, bytes]]:
         )
         for path in sorted(directory.rglob("*"))
     }
-
-
-def insertion(line: str) -> str:
-    """The statement that adds entry 9, with a correct checksum."""
-    return f"insert into entries values (9, '{line}', x'', {entries.checksum(line, b'')})"
-
-
-def change(directory: Path, statement: str) -> None:
-    """Damage the index."""
-    with sqlite3.connect(directory / schema.INDEX) as connection:
-        connection.executescript(statement)
-    connection.close()
 
 
 def test_what_happened_is_told_round_by_round(tmp_path: Path) -> None:

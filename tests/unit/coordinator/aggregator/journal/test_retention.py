@@ -14,6 +14,7 @@ from coordinator.aggregator.journal import database, entries, late_replies, repl
 from coordinator.aggregator.rounds import events
 from tests.fakes.journals import FACTS, again, with_array
 from tests.unit.coordinator.aggregator.journal.conftest import BASEL, ZURICH, closed, nodes, pushed, received
+from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 
 @pytest.mark.parametrize(
@@ -49,14 +50,6 @@ def a_round(number: int, *, missing: bool = False) -> list[entries.Any]:
         return [nodes(), batch, *(received(m.message_id, m.node) for m in batch.messages), closed(batch)]
     settled = entries.Closed(batch_id=batch.batch_id, outcomes=closed(batch).outcomes[:1])
     return [nodes(), batch, received(batch.messages[0].message_id), settled]
-
-
-def snapshot(number: int, after: int, until: int, messages: int, start: int = 1) -> entries.Snapshot:
-    """One that stands for entries, without what it says."""
-    return entries.Snapshot(
-        start=start, round=number, rounds=9, after=after, until=until, calls=0, messages=messages,
-        nodes=(ZURICH, BASEL), state_bytes=0, arrays=(),
-    )  # fmt: skip
 
 
 def answers(past: replay.Replay, numbers: range) -> list[object]:

@@ -17,6 +17,7 @@ from federation.runtime import interface as runtimes
 from federation.wire import denials
 from tests.fakes import specs
 from tests.fakes.runtime import FakeRuntime
+from tests.unit.coordinator.operator.aggregators.known_sessions import Sessions
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
@@ -30,25 +31,6 @@ class Durable(FakeRuntime):
     """A runtime whose workloads outlive the coordinator."""
 
     durable = True  # type: ignore[misc]
-
-
-class Sessions:
-    """Remembers who is expected, and since when."""
-
-    def __init__(self) -> None:
-        self.expected: dict[str, float | None] = {}
-
-    def expect(self, uid: str, namespace: str, name: str, since: float | None = None) -> None:
-        self.expected[uid] = since
-
-    def expect_again(self, uid: str) -> None:
-        self.expected[uid] = None
-
-    def forget(self, uid: str) -> None:
-        self.expected.pop(uid, None)
-
-    async def drained(self, uid: str, timeout_seconds: float) -> None:
-        return
 
 
 class Scene:

@@ -12,7 +12,7 @@ import structlog
 from coordinator.operator.aggregators import aggregator_workloads, journal_cleanup
 from federation.runtime import interface as runtimes
 from tests.fakes.runtime import FakeRuntime
-from tests.unit.coordinator.operator.aggregators import test_aggregator_workloads
+from tests.unit.coordinator.operator.aggregators import known_sessions
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
@@ -45,7 +45,7 @@ async def runtime() -> AsyncIterator[Refusing]:
 async def hub(runtime: Refusing) -> AsyncIterator[aggregator_workloads.Workloads]:
     aggregators = aggregator_workloads.Workloads(
         runtime=runtime,
-        sessions=test_aggregator_workloads.Sessions(),  # type: ignore[arg-type]
+        sessions=known_sessions.Sessions(),  # type: ignore[arg-type]
         prepare_workload=lambda training, clusters: pytest.fail("nothing is launched"),
         now=lambda: 5000.0,
         stop_grace_seconds=0.0,

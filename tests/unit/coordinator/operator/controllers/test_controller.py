@@ -5,8 +5,7 @@ needed.
 import asyncio
 import contextlib
 import dataclasses
-import pathlib
-from collections.abc import AsyncIterator, Callable, Mapping
+from collections.abc import Callable, Mapping
 from fractions import Fraction
 from typing import Any
 
@@ -25,11 +24,11 @@ from federation.trust import identity as identities
 from federation.wire import denials
 from tests.fakes import controller_scene
 from tests.fakes.controller_scene import DONE, KEY, START, Apps, Scene
+from tests.unit.coordinator.operator.controllers.played_peers import AGGREGATOR, PLAYED, dials, succeeded
 
 scene = controller_scene.scene
 
 CLOSED = snapshot.Report("WAITING", "OutsideSchedule", "It opens at 20:00.")
-PLAYED = {"phase": "Running", "round": {"current": 5, "total": 20}, "startedAt": "2026-06-01T00:00:00Z"}
 
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
@@ -856,44 +855,6 @@ async def test_what_an_earlier_hub_knew_is_not_forgotten_when_its_aggregator_had
     assert set(phases) == {"Completed"}
     assert (await scene.status())["round"] == round_
     assert scene.runtime.starts == 0
-
-
-AGGREGATOR = "aggregator-uid-3"
-
-
-@contextlib.asynccontextmanager
-async def succeeded(
-    status: Mapping[str, Any], *, app: snapshot.Problem | None = None, **spec: Any
-) -> AsyncIterator[Scene]:
-    """A hub that comes to lead and finds another's aggregator running; the spec was changed meanwhile.
-
-    app: what is wrong with the training's, if anything is.
-    """
-    scene = Scene()
-    await scene.cluster("budapest")
-    await scene.cluster("zurich")
-    await scene.training(**spec)
-    await scene.store.replace_status(*KEY, status)
-    scene.runtime.durable = True
-    scene.runtime.running[AGGREGATOR] = runtimes.Workload(
-        AGGREGATOR, ("aggregator",), pathlib.PurePath("/nowhere")
-    )
-    scene.runtime.happened.put_nowait(runtimes.Started(AGGREGATOR, "1"))
-    scene.apps.app = app or scene.apps.app
-    work = asyncio.create_task(scene.controller.run(scene.store))
-    await scene.settle()
-    yield scene
-    work.cancel()
-    with contextlib.suppress(asyncio.CancelledError):
-        await work
-
-
-async def dials(scene: Scene) -> None:
-    """The aggregator that runs has found the hub that leads now."""
-    scene.edges.aggregator = snapshot.Aggregator(
-        address="10.0.0.1:7443", progress=Progress(round=5, round_started_at=START)
-    )
-    await scene.notify()
 
 
 @pytest.mark.parametrize(

@@ -10,16 +10,20 @@ from typing import Any
 import pytest
 
 from coordinator.aggregator import final_report, hub_messages
-from coordinator.operator.aggregators import exports
 from coordinator.operator.controllers import work_queue
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import cluster_objects, finished_records
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
 from tests.fakes import controller_scene, resources
-
-KEY, DONE = controller_scene.KEY, controller_scene.DONE
-Scene, scene = controller_scene.Scene, controller_scene.scene
+from tests.unit.coordinator.operator.controllers.ended_trainings import (
+    DONE,
+    KEY,
+    TRACKED,
+    Scene,
+    end_export,
+    finish,
+)
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
@@ -118,11 +122,6 @@ CLEAN_UPS = pytest.mark.parametrize(
 )
 
 
-async def finish(scene: Scene, finished: final_report.Finished = DONE) -> None:
-    scene.edges.aggregator = snapshot.Aggregator(progress=hub_messages.Progress(round=3, finished=finished))
-    await scene.notify()
-
-
 @CLEAN_UPS
 async def test_a_training_stays_while_another_may_start_from_it(scene: Scene, spec: dict[str, Any]) -> None:
     """Neither a training of another team nor its own spec keeps it."""
@@ -142,18 +141,6 @@ async def test_a_training_stays_while_another_may_start_from_it(scene: Scene, sp
     await pass_time(scene, 60)
 
     assert not await exists(scene)
-
-
-async def end_export(scene: Scene, reason: str) -> None:
-    (name,) = (name for name in scene.runtime.running if name.startswith(exports.PREFIX))
-    del scene.runtime.running[name]
-    scene.runtime.happened.put_nowait(
-        runtimes.Exited(name, int(reason != "Logged"), None, (), reason, "Said.")
-    )
-    await scene.settle()
-
-
-TRACKED = {"tracking": {"mlflow": {"url": "https://mlflow.example"}}}
 
 
 @CLEAN_UPS

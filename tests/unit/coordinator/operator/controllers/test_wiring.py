@@ -26,8 +26,8 @@ from federation.runtime import interface as runtimes
 from federation.runtime import pods
 from tests.fakes import controller_scene, resources
 from tests.fakes.controller_scene import DONE, KEY, Scene
-from tests.unit.coordinator.operator.controllers.test_controller import PLAYED, dials, succeeded
-from tests.unit.coordinator.operator.controllers.test_ttl_controller import TRACKED, end_export, finish
+from tests.unit.coordinator.operator.controllers.ended_trainings import TRACKED, end_export, finish
+from tests.unit.coordinator.operator.controllers.played_peers import PLAYED, dials, succeeded
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 scene = controller_scene.scene

@@ -16,7 +16,7 @@ from federation.kube import client
 from federation.runtime import interface, jobs
 from tests.fakes import api_server
 from tests.fakes.client_pods import ASSIGNMENT, BROUGHT, OFFER, SETTINGS
-from tests.unit.edge_agent.agent.test_lifecycle import kinds
+from tests.unit.edge_agent.agent.lifecycle_events import kinds
 
 UID = ASSIGNMENT.uid
 DATA = pathlib.PurePosixPath("/data")

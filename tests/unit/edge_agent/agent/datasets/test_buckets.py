@@ -12,18 +12,8 @@ from edge_agent.agent.owner import owner_objects
 from federation.api import dataset as api
 from federation.models import object_stores
 from federation.runtime import interface, pods
-from tests.unit.edge_agent.agent.owner import test_owner_objects
-
-S3 = {"url": "s3://cardiology/heart", "endpoint": "https://10.0.0.5:9000", "secretName": "heart-keys"}
-
-
-def fetch(uid: str = "uid-1", **volume: Any) -> buckets.Fetch:
-    s3 = {name: value for name, value in {**S3, **volume}.items() if value is not None}
-    manifest = test_owner_objects.dataset(volume={"s3": s3}, metadata={"uid": uid})
-    (dataset,) = owner_objects.read([manifest], []).datasets
-    planned = buckets.plan_fetch(dataset)
-    assert planned is not None
-    return planned
+from tests.unit.edge_agent.agent.datasets.bucket_fetches import S3, fetch
+from tests.unit.edge_agent.agent.owner import owner_datasets
 
 
 def pod_of(workload: interface.Workload) -> dict[str, Any]:
@@ -142,7 +132,7 @@ def test_an_open_bucket_mounts_no_secret() -> None:
 
 def test_a_client_sees_the_objects_and_no_more() -> None:
     """The claim read-only, and of it only what is whole."""
-    manifest = test_owner_objects.dataset(volume={"s3": S3}, metadata={"uid": "uid-1"})
+    manifest = owner_datasets.dataset(volume={"s3": S3}, metadata={"uid": "uid-1"})
     read = owner_objects.read([manifest], [])
     volume_state = volume_states.Volume(exists=True, message="3 objects", fetch=fetch().name)
     (offer,) = owner_objects.declared(read, {"heart": volume_state}).offers
@@ -166,13 +156,13 @@ SEEN = {
 @pytest.mark.parametrize("case", SEEN)
 def test_until_the_objects_are_here_clients_wait(case: str) -> None:
     """This holds for every state of earlier objects. Clients that wait are not refused."""
-    manifest = test_owner_objects.dataset(volume={"s3": S3}, metadata={"uid": "uid-1"})
+    manifest = owner_datasets.dataset(volume={"s3": S3}, metadata={"uid": "uid-1"})
     read = owner_objects.read([manifest], [])
     (offer,) = owner_objects.declared(read, {"heart": SEEN[case]}).offers
     assert (offer.mount, offer.pending) == (None, True)
     assert "is being fetched from s3://cardiology/heart; clients wait" in (offer.unavailable or "")
     condition = owner_objects.dataset_status(
-        read.datasets[0], read, SEEN[case], (), test_owner_objects.NOW
+        read.datasets[0], read, SEEN[case], (), owner_datasets.NOW
     ).conditions[0]
     assert (condition.status, condition.reason, condition.message) == (
         "False",

@@ -19,7 +19,7 @@ from federation.api import meta
 from federation.runtime import pods
 from hanse.doctor import dataset_checks, in_pod
 from tests.fakes import client_pods
-from tests.unit.edge_agent.agent.owner import test_owner_objects
+from tests.unit.edge_agent.agent.owner import owner_datasets
 
 PRIVATE = {"privacy": {"unit": "Record", "epsilon": "1"}}
 WHOLE = {"persistentVolumeClaim": {"claimName": "plant"}}
@@ -30,7 +30,7 @@ def folder(path: str, claim: str = "plant") -> dict[str, Any]:
 
 
 def dataset(name: str, volume: dict[str, Any], **fields: Any) -> dict[str, Any]:
-    manifest = test_owner_objects.dataset(name, volume, **fields)
+    manifest = owner_datasets.dataset(name, volume, **fields)
     manifest["spec"]["name"] = name
     return manifest
 
@@ -44,7 +44,7 @@ def read_conditions(*manifests: dict[str, Any]) -> list[dict[str, meta.Condition
     owned, found = owner_objects.read(manifests, []), volume_states.Volume(exists=True)
     assert not owned.unreadable
     statuses = (
-        owner_objects.dataset_status(entry, owned, found, (), test_owner_objects.NOW, connection_error="")
+        owner_objects.dataset_status(entry, owned, found, (), owner_datasets.NOW, connection_error="")
         for entry in owned.datasets
     )
     return [{condition.type: condition for condition in status.conditions} for status in statuses]

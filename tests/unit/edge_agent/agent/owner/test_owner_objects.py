@@ -16,29 +16,12 @@ from federation.api import approvals, conditions, meta
 from federation.api import policy as policy_api
 from federation.runtime import pods
 from tests.fakes import client_pods
-
-NOW = dt.datetime(2026, 5, 1, tzinfo=dt.UTC)
+from tests.unit.edge_agent.agent.owner.owner_datasets import NOW, dataset
 
 
 def own(all_conditions: tuple[meta.Condition, ...]) -> tuple[meta.Condition, ...]:
     """Leave out Ready, Reconciling and Stalled, which tests/fakes/resource_states.py shows."""
     return tuple(condition for condition in all_conditions if condition.type not in conditions.TYPES)
-
-
-def dataset(name: str = "heart", volume: dict[str, Any] | None = None, **fields: Any) -> dict[str, Any]:
-    metadata = {
-        "name": name,
-        "namespace": "hanse",
-        "generation": 3,
-        "creationTimestamp": "2026-01-01T00:00:00Z",
-    }
-    spec = {"name": "heart-disease", "volume": volume or {"persistentVolumeClaim": {"claimName": "heart"}}}
-    return {
-        "apiVersion": "hanse.dev/v1alpha1",
-        "kind": "EdgeDataset",
-        "metadata": {**metadata, **fields.pop("metadata", {})},
-        "spec": {**spec, **fields},
-    }
 
 
 def a_policy(name: str = "owner", **rule: Any) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 
 from federation.api import errors
 from federation.api.text import saved_text, yaml_text
+from tests.unit.federation.api.text.yaml_nodes import NODES
 
 NUMBERS = st.from_regex(r"[-+]?[0-9.]{1,4}([eE][-+]?[0-9]{1,3})?", fullmatch=True)
 TEXTS = NUMBERS | st.text(st.characters(exclude_categories=["Cc", "Cs"]), max_size=8)
@@ -103,39 +104,6 @@ def test_what_is_no_known_encoding_is_told_with_its_line() -> None:
         saved_text.decode("a: 1\n# für\n".encode("latin-1"), "here")
     with pytest.raises(errors.UnreadableManifest, match="cannot start any token"):
         yaml_text.documents("a:\n\tb: 1\n", "here")
-
-
-ODD = [
-    "!!binary",
-    "!!str",
-    "!!int",
-    "!!float",
-    "!!bool",
-    "!!null",
-    "!!set",
-    "!!omap",
-    "!!timestamp",
-    "!x",
-    "!",
-    "!!map",
-]
-SCALARS = st.sampled_from(
-    ["1", "~", "yes", "0x1f", "1_0", "2001-01-01", "''", "<<", "=", "*a", "&a b", "1e3", "|", "%"]
-)
-NODES = st.recursive(
-    st.builds(lambda tag, text: f"{tag} {text}", st.sampled_from(["", "", "&a", *ODD]), SCALARS),
-    lambda inner: st.builds(
-        lambda tag, items, keys: (
-            f"{tag} {{{', '.join(f'{k}: {v}' for k, v in zip(keys, items, strict=False))}}}"
-            if keys
-            else f"{tag} [{', '.join(items)}]"
-        ),
-        st.sampled_from(["", "&a", *ODD]),
-        st.lists(inner, max_size=4),
-        st.lists(SCALARS | inner, max_size=4),
-    ),
-    max_leaves=12,
-)
 
 
 @hypothesis.given(NODES | st.text(max_size=40))

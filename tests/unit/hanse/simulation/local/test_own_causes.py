@@ -6,7 +6,7 @@ import pytest
 
 from hanse.simulation.local import own_causes
 from tests.fakes.ended_runs import outcome
-from tests.unit.hanse.apps.test_adoption import CLIENT, SERVER, create
+from tests.unit.hanse.apps.adopted_scripts import CLIENT, SERVER, create
 
 
 @pytest.mark.parametrize(
