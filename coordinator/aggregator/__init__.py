@@ -12,8 +12,9 @@ An update passes through its packages in this order:
 
 With secure aggregation, `masked` is between `serverapp` and `rounds`. `confidential` attests the process.
 `client_ledger` remembers each client's attempts and state marks, and `state_losses` judges those.
-`past` opens the journal, `app_run` runs the ServerApp, `result_keeping` stores its model, and `exits` ends
-the process.
+`past` opens the journal, `app_loader` loads the ServerApp, `app_run` runs it, `result_keeping` stores its
+model, and `exits` ends the process. `aggregations` and `hosts` have what differs with masks and in a
+confidential guest.
 `service` runs the event loop, and `endings` words the result. `sizing` checks sizes before each round.
 `packages` keeps the wheels and files that an app brings, and sends them to the edges.
 

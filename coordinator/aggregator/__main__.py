@@ -31,22 +31,21 @@ def main() -> None:
     open_files.raise_limit()  # each 64 MB of replies need an open file
     tls.require()  # before flwr, which imports grpc
 
-    from coordinator.aggregator import config, exits, final_report
+    from coordinator.aggregator import config, exits, final_report, hosts
     from federation.api import reasons
     from federation.flower import compatibility
 
-    guest = None
     if arguments.attested is None:
         settings = config.AggregatorConfig.read(arguments.config.read_bytes())
+        aggregator_host = hosts.Host()
     else:
-        from coordinator.aggregator.confidential import chip, confinement
-        from coordinator.aggregator.confidential import guest as guests
+        from coordinator.aggregator.confidential import chip, confinement, guest
 
         try:
             settings, attested = confinement.confine(arguments.config.read_bytes(), arguments.attested)
         except ValueError as error:
             parser.exit(2, f"{error}\n")
-        guest = guests.Guest(settings, attested, chip.Chip())
+        aggregator_host = guest.Guest(settings, attested, chip.Chip())
     # A proxy from spec.server.envFrom is for the services that the app uses. The hub is in the same cluster.
     proxies.except_host(settings.hub_address, os.environ)
     logs.configure("aggregator", level=settings.log_level)
@@ -60,7 +59,7 @@ def main() -> None:
     from coordinator.aggregator import app
 
     breakpoints.install(lambda: breakpoints.AGGREGATOR)
-    code = app.Aggregator(settings, guest).run()
+    code = app.Aggregator(settings, aggregator_host).run()
     parent_death.leave(code)
 
 

@@ -14,12 +14,12 @@ import dataclasses
 import functools
 import os
 import time
-from typing import TYPE_CHECKING
 
 from coordinator.aggregator import (
     app_run,
     exits,
     final_report,
+    hosts,
     past,
     progress_collector,
     result_keeping,
@@ -37,9 +37,6 @@ from federation.models import round_history
 from federation.system import failpoints
 from federation.telemetry import logs, trace_ids
 from federation.trust import directory as trust
-
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
 
 log = logs.get_logger(__name__)
 
@@ -62,8 +59,8 @@ _TRANSIENT_REASONS = frozenset(
 class Aggregator:
     """One training, from the first client to the model."""
 
-    def __init__(self, config: aggregator_config.AggregatorConfig, guest: guests.Guest | None = None) -> None:
-        self._config, self._guest = config, guest
+    def __init__(self, config: aggregator_config.AggregatorConfig, aggregator_host: hosts.Host) -> None:
+        self._config, self._host = config, aggregator_host
         # unknown fields are ignored, as in `AggregatorConfig.read`
         self._spec = training.FederatedTrainingSpec.model_validate(config.spec, extra="ignore")
         self._progress = progress_collector.Collector()
@@ -91,7 +88,7 @@ class Aggregator:
         saver = model_saving.ModelSaver(
             config, spec, progress, driver.request_report, models_in_use=lambda: exchange.models_in_use
         )
-        app = app_run.AppRun(config, spec, progress, recovered, driver, self._guest)
+        app = app_run.AppRun(config, spec, progress, recovered, driver, self._host)
         result = self._train(app, saver, recovered, driver)
         self._finish_recording(result.finished, tracer)
 
@@ -145,7 +142,7 @@ class Aggregator:
             resumes_in=history.round if history.resumes else None,
             on_rounds=recovered.total.raised if recovered.total else lambda _: None,
             on_refusal=functools.partial(end_at_once, final_report.REFUSED),
-            guest=self._guest,
+            aggregator_host=self._host,
         )
         driver = exchange.start()
         self._progress.recorder.add_sink(lambda _: driver.request_report())
@@ -219,7 +216,7 @@ def _record_for_retry(
     journal: database.Journal, driver: app_handle.AppHandle, result: app_run.Result
 ) -> None:
     """Write where the training has ended. Without these facts, a retry only reopens the last batch."""
-    attempt = result.masked.failed_attempt if result.masked else None
+    attempt = result.masks.failed_attempt
     with contextlib.suppress(errors.JournalUnusableError):
         if unsent_batch := driver.unsent_batch:
             journal.replace_fact(schema.UNSENT, unsent_batch)

@@ -1,37 +1,39 @@
-"""Loads a training's ServerApp, runs it on the main thread, and returns how it has ended."""
+"""Runs a training's ServerApp on the main thread, and returns how it has ended."""
 
 from __future__ import annotations
 
 import contextlib
 import dataclasses
+import functools
 import os
 import pathlib
-import shutil
-import sys
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any, TypeVar
 
-from flwr.app import Context, Message
+from flwr.app import Message
 from flwr.serverapp import ServerApp
 
+from coordinator.aggregator import (
+    aggregations,
+    app_loader,
+    endings,
+    final_report,
+    hosts,
+    past,
+    progress_collector,
+)
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import endings, final_report, past, progress_collector
 from coordinator.aggregator.driver import app_handle, mailbox
-from coordinator.aggregator.masked import masked_grid
 from coordinator.aggregator.resume import replay_guess, restart_notes, snapshots
-from coordinator.aggregator.serverapp import first_model, grid, loading, observer, one_trainer, total_rounds
+from coordinator.aggregator.serverapp import first_model, grid, loading, observer, total_rounds
 from coordinator.aggregator.sizing import checks
 from federation.api import reasons, training
-from federation.apps import app_clock, bundle, data_links, environment, tracebacks
-from federation.apps import config as app_config
+from federation.apps import app_clock, tracebacks
 from federation.apps import errors as app_errors
 from federation.flower import (
-    averages,
     compatibility,
     host,
-    kept_rounds,
     node_ids,
-    noise_sources,
     scripts,
     watch,
 )
@@ -40,23 +42,9 @@ from federation.models import cards
 from federation.system import allocator, failpoints
 from federation.telemetry import logs, trace_ids
 
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
-
 log = logs.get_logger(__name__)
 
-
-@dataclasses.dataclass(frozen=True)
-class LoadedApp:
-    """A ServerApp that has been imported, or made from spec.strategy."""
-
-    server_app: ServerApp
-    run_config: dict[str, Any]
-    total: total_rounds.Total | None
-    """None if the ServerApp is the app's own."""
-    own_noise: noise_sources.OwnNoise | None
-    lists_torch: bool
-    """Whether PyTorch is a dependency of the app, even if only its ClientApp imports it."""
+_Grid = TypeVar("_Grid", bound=grid.HanseGrid)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -68,7 +56,7 @@ class Result:
     parent: cards.Parent = dataclasses.field(default_factory=cards.Parent)
     """The model with which the training started."""
     lists_torch: bool = False
-    masked: masked_grid.MaskedGrid | None = None
+    masks: aggregations.Conclusion = dataclasses.field(default_factory=aggregations.Conclusion)
 
 
 class AppRun:
@@ -81,18 +69,19 @@ class AppRun:
         progress: progress_collector.Collector,
         recovered: past.Past,
         driver: app_handle.AppHandle,
-        guest: guests.Guest | None,
+        aggregator_host: hosts.Host,
     ) -> None:
         self._config, self._spec, self._progress = config, spec, progress
-        self._past, self._driver, self._guest = recovered, driver, guest
+        self._past, self._driver, self._host = recovered, driver, aggregator_host
+        self._loader = app_loader.AppLoader(config, spec, progress, recovered, aggregator_host)
+        self._app_code = self._loader.locate_code()
         self._spool = config.work_directory / "spool"
         self._run_id = node_ids.run_id(config.namespace, config.name)
-        self._node_config = {"data": str(config.data_directory)} if config.data_directory else {}
         self._flower = compatibility.judge_running()
         self._guess = replay_guess.ReplayGuess(
             (config.work_directory / "app").resolve(),
             recovered.history.known_texts,
-            self._locate_app_code().has_module,
+            self._app_code.has_module,
             app_started_ns=time.time_ns(),
         )
         self.observer = observer.TrainingObserver(
@@ -109,23 +98,23 @@ class AppRun:
         with (
             self._past.noise.randomness.installed(),
             self._past.seeds.installed(),
-            app_clock.installed(self._past.readings, self._locate_app_code().has_file),
+            app_clock.installed(self._past.readings, self._app_code.has_file),
         ):
             try:
-                app = self._load_app()
+                app = self._loader.load()
                 parent = self._open_first_model()
             except (host.AppNotLoadable, app_errors.AppError) as error:
-                traceback = self._locate_app_code().traceback(error.__cause__) if error.__cause__ else ()
-                message = endings.describe_load_error(error, self._locate_app_code())
+                traceback = self._app_code.traceback(error.__cause__) if error.__cause__ else ()
+                message = endings.describe_load_error(error, self._app_code)
                 return Result(final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, message, traceback))
             except loading.StrategyInvalidError as error:
                 return Result(endings.describe_invalid_strategy(error))
             except first_model.UnusableModelError as error:
                 return Result(final_report.build(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error)))
-            app_grid = self._build_grid(app.server_app)
-            ending = endings.Endings(self._progress, self.observer, self._locate_app_code())
+            aggregation = self._choose_aggregation(app.server_app)
+            ending = endings.Endings(self._progress, self.observer, self._app_code)
             compaction = self._build_compaction(app.total)
-            finished = ending.explain_updates(self._run_to_end(app, app_grid, compaction, ending))
+            finished = ending.explain_updates(self._run_to_end(app, aggregation, compaction, ending))
             if compaction is not None:
                 compaction.finish()
             if finished.outcome is not final_report.Outcome.PAUSED:
@@ -135,7 +124,7 @@ class AppRun:
                 run_config=app.run_config,
                 parent=parent,
                 lists_torch=app.lists_torch,
-                masked=app_grid if isinstance(app_grid, masked_grid.MaskedGrid) else None,
+                masks=aggregation.conclude(),
             )
 
     def _describe_restarts(self) -> list[str]:
@@ -149,8 +138,8 @@ class AppRun:
 
     def _run_to_end(
         self,
-        app: LoadedApp,
-        app_grid: grid.HanseGrid,
+        app: app_loader.LoadedApp,
+        aggregation: aggregations.Aggregation,
         compaction: snapshots.Compaction | None,
         ending: endings.Endings,
     ) -> final_report.Finished:
@@ -164,12 +153,14 @@ class AppRun:
             steers = model.first is not None or model.keep is not None
             watch.install(self.observer, compaction, self.observer if steers else None)
             log.info("server app starts")
-            context = host.make_context(self._run_id, host.SERVER_NODE_ID, self._node_config, app.run_config)
+            context = host.make_context(
+                self._run_id, host.SERVER_NODE_ID, self._loader.node_config, app.run_config
+            )
             self.observer.context = context
             seed = self._past.noise.choose_public_seed(self._run_id, app.run_config)
             self._past.noise.randomness.seed(seed, app.own_noise)
             failpoints.reach("aggregator.app-starts")
-            self._call_app(app.server_app, app_grid, context)
+            aggregation.call(app.server_app, context)
             failpoints.reach("aggregator.app-ended")
             self.observer.app_returned()
             # An app that measures from a recorded time may stop within the rounds that it has finished.
@@ -199,22 +190,6 @@ class AppRun:
             return ending.describe_early_end(ended.reason, ended.message, ended.remedy)
         return ending.describe_return()
 
-    def _call_app(self, app: ServerApp, app_grid: grid.HanseGrid, context: Context) -> None:
-        if not isinstance(app_grid, masked_grid.MaskedGrid):
-            has_fast_average = self._flower.has_passed(Check.AVERAGE)
-            averaging = averages.used(self._spool) if has_fast_average else contextlib.nullcontext()
-            with contextlib.suppress(kept_rounds.RoundsOver), averaging:
-                app(app_grid, context)
-            return
-        app_grid.fix_members(self._past.plain_ids)
-        supervisor = app_grid.supervisor
-        with (
-            contextlib.suppress(kept_rounds.RoundsOver),
-            averages.used(self._spool, supervisor.for_flowers_average),
-        ):
-            app(app_grid, context)
-        app_grid.check_result({})
-
     def _open_first_model(self) -> cards.Parent:
         """Let spec.model.from replace the app's first model, or raise UnusableModelError."""
         if self._spec.model.first is None:
@@ -223,76 +198,21 @@ class AppRun:
         self.observer.first_model = first_model.FirstModel(copy)
         return copy.origin
 
-    def _locate_app_code(self) -> tracebacks.AppCode:
-        if self._config.app_bundle is not None:
-            return tracebacks.AppCode(self._config.work_directory / "app")
-        installed = self._config.installed_app
-        return tracebacks.AppCode(reference=(installed and installed.server_app) or "")
-
-    def _load_app(self) -> LoadedApp:
-        """Return the ServerApp and its run config. Change to the app's own copy of its directory."""
-        directory = self._config.work_directory / "app"
-        # Start with a clean copy, because an app that runs again writes its files again.
-        shutil.rmtree(directory, ignore_errors=True)
-        directory.mkdir(mode=0o700)
-        spec, total = self._spec, self._past.total
-        overrides = dict(spec.app.run_config)
-        reference: str | None
-        lists_torch = False
-        if self._config.app_bundle is not None:
-            packed = bundle.read_file(self._config.app_bundle, self._config.app_digest)
-            bundle.unpack(packed, directory)
-            app_files = [path for path in directory.rglob("*") if path.is_file()]
-            if self._guest is None:
-                environment.link_files(directory)
-            described = app_config.load(directory)
-            if described.data_at and self._node_config:
-                data_links.create(directory, described.data_at, self._node_config)
-            lists_torch = any(dependency.startswith("torch") for dependency in described.dependencies)
-            reference, run_config = described.server_app, app_config.merge(described.defaults, overrides)
-            sys.path.insert(0, str(directory))
-        else:
-            installed = self._config.installed_app
-            reference, run_config = (installed.server_app if installed else None), overrides
-            app_files = self._list_server_sources()
-        parameters = {} if spec.strategy is None else spec.strategy.parameters
-        self._past.history.known_texts.read_app(app_files, {**parameters, **run_config}, self._run_id)
-        os.chdir(directory)
-        seed = self._past.noise.choose_public_seed(self._run_id, run_config)
-        if reference is not None and (spec.strategy is None or not spec.strategy.replaces_server_app):
-            if total is not None:
-                total.close()
-            if isinstance(rounds := run_config.get("num-server-rounds"), int):
-                self._progress.set_total(rounds)
-            own_noise = noise_sources.find(self._list_server_sources())
-            self._past.noise.randomness.seed_import(seed, own_noise)
-            app = host.load_server_app(reference, directory if self._config.app_bundle else None)
-            return LoadedApp(app, run_config, total=None, own_noise=own_noise, lists_torch=lists_torch)
-        if spec.strategy is None or total is None:
-            raise app_errors.NoSuchComponent(
-                "the app has no ServerApp and the spec names no strategy; add spec.strategy"
-            )
-        self._progress.set_total(total.rounds)
-        strategy_spec = loading.StrategySpec(spec.strategy.name, total.rounds, dict(spec.strategy.parameters))
-        self._past.noise.randomness.seed_import(seed, None)
-        app = loading.from_strategy(
-            strategy_spec,
-            has_first_model=spec.model.first is not None,
-            attested_app=None if self._guest is None else directory,
+    def _choose_aggregation(self, app: ServerApp) -> aggregations.Aggregation:
+        aggregation = aggregations.choose(
+            self._spec,
+            lambda kind: self._build_grid(kind, app),
+            self._spool,
+            node_of=functools.partial(node_ids.node_id, self._config.namespace, self._config.name),
+            plain_ids=self._past.plain_ids,
+            has_fast_average=self._flower.has_passed(Check.AVERAGE),
         )
-        return LoadedApp(app, run_config, total=total, own_noise=None, lists_torch=lists_torch)
+        if isinstance(app, scripts.ServerScript):
+            app.on_message_api = aggregation.grid.expect_message_api
+        return aggregation
 
-    def _list_server_sources(self) -> list[pathlib.Path]:
-        """Return the Python files of the app."""
-        if self._config.app_bundle is not None:
-            return list((self._config.work_directory / "app").rglob("*.py"))
-        installed = self._config.installed_app
-        return noise_sources.installed_files((installed and installed.server_app) or "")
-
-    def _build_grid(self, app: ServerApp) -> grid.HanseGrid:
-        trainer = self._spec.clusters.train_only
-        plain_grid = one_trainer.OneTrainerGrid if trainer else grid.HanseGrid
-        app_grid = (masked_grid.MaskedGrid if self._spec.masks_updates else plain_grid)(
+    def _build_grid(self, kind: type[_Grid], app: ServerApp) -> _Grid:
+        return kind(
             self._driver,
             self._progress,
             self._past.history,
@@ -307,15 +227,10 @@ class AppRun:
             spool_directory=self._spool,
             release_memory=allocator.return_free_pages,
         )
-        if isinstance(app, scripts.ServerScript):
-            app.on_message_api = app_grid.expect_message_api
-        if trainer and isinstance(app_grid, one_trainer.OneTrainerGrid):
-            app_grid.trainer = node_ids.node_id(self._config.namespace, self._config.name, trainer)
-        return app_grid
 
     def _on_replies(self, replies: list[Message]) -> None:
         """The ServerApp is about to get these replies. Raises: TrainingOverError."""
-        if self._guest is not None and (why := self._guest.why_exposed(replies)):
+        if why := self._host.why_exposed(replies):
             self._driver.end(reasons.TrainingReason.TOO_FEW_MEMBERS, why)
         self._past.noise.replied(replies)
 
@@ -339,6 +254,6 @@ class AppRun:
             self._past.sizes,
             self._guess,
             directory=pathlib.Path.cwd(),  # the app's own copy
-            is_of_app=self._locate_app_code().has_module,
+            is_of_app=self._app_code.has_module,
             extend_rounds=None if total is None else total.after,
         )

@@ -6,18 +6,14 @@ import asyncio
 import datetime as dt
 import random
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import coordinator_link
+from coordinator.aggregator import coordinator_link, hosts
 from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import credentials, directory, following, rotation
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
-
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
 
 log = logs.get_logger(__name__)
 
@@ -31,11 +27,11 @@ class Certificate:
     def __init__(
         self,
         config: aggregator_config.AggregatorConfig,
-        guest: guests.Guest | None,
+        aggregator_host: hosts.Host,
         rng: random.Random,
         on_renewal: Callable[[], None],
     ) -> None:
-        self._config, self._guest, self._rng, self._on_renewal = config, guest, rng, on_renewal
+        self._config, self._host, self._rng, self._on_renewal = config, aggregator_host, rng, on_renewal
         self.credentials = credentials.CredentialDirectory(config.credential_directory)
         self.follower = following.Follower()
 
@@ -72,7 +68,7 @@ class Certificate:
         return False
 
     async def _try_renewal(self) -> bool:
-        config, key = self._config, self._guest.key if self._guest else None
+        config, key = self._config, self._host.key
         try:
             await coordinator_link.renew(self.credentials, config.hub_address, config.hub_server_name, key)
             self.announce_bundle()

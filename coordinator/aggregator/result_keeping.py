@@ -79,15 +79,13 @@ class ResultKeeper:
     def _is_round_final(self, ended: final_report.Finished) -> bool:
         has_crashed = ended.reason == reasons.TrainingReason.SERVER_APP_FAILED
         may_lack_clusters = has_crashed or ended.reason in _TOO_FEW_CLUSTERS
-        return may_lack_clusters and self._result.masked is not None and self._result.masked.is_round_final
+        return may_lack_clusters and self._result.masks.is_round_final
 
     def _describe_masks(self, ended: final_report.Finished) -> list[str]:
         """Return what masks have changed, for a result and for an error that they may have caused."""
-        if self._result.masked is None:
-            return []
         has_result = ended.outcome in {final_report.Outcome.COMPLETED, final_report.Outcome.STOPPED}
         has_crashed = ended.reason == reasons.TrainingReason.SERVER_APP_FAILED
-        return list(self._result.masked.notes()) if has_result or has_crashed else []
+        return list(self._result.masks.notes) if has_result or has_crashed else []
 
     def _store_model(
         self, store: model_saving.ModelSaver, finished: final_report.Finished

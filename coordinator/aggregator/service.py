@@ -13,12 +13,12 @@ import dataclasses
 import random
 import threading
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from coordinator.aggregator import (
     certificate,
     coordinator_link,
     final_report,
+    hosts,
     hub_messages,
     progress_collector,
 )
@@ -37,9 +37,6 @@ from federation.trust import tls
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
 
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
-
 log = logs.get_logger(__name__)
 
 
@@ -56,7 +53,7 @@ class Service:
         resumes_in: int | None = None,
         on_rounds: Callable[[int], None] = lambda _: None,
         on_refusal: Callable[[str], None] = lambda _: None,
-        guest: guests.Guest | None = None,
+        aggregator_host: hosts.Host,
     ) -> None:
         """Store the dependencies. Nothing is opened yet.
 
@@ -72,11 +69,11 @@ class Service:
         self._resumes_in = resumes_in
         self._on_rounds = on_rounds
         self._on_refusal = on_refusal
-        self._guest = guest
+        self._host = aggregator_host
         self._loop = asyncio.new_event_loop()
         # A separate generator, because the renewal of certificates must not affect an app's random numbers.
         self._rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
-        self._certificate = certificate.Certificate(config, guest, self._rng, self._notify_hub)
+        self._certificate = certificate.Certificate(config, aggregator_host, self._rng, self._notify_hub)
         self._tasks: list[asyncio.Task[None]] = []
         self._ready: concurrent.futures.Future[None] = concurrent.futures.Future()
         self._hub: coordinator_link.CoordinatorLink | None = None
@@ -117,7 +114,7 @@ class Service:
 
     async def _serve(self) -> None:
         tls.require()
-        if self._guest is not None and not await self._certificate.certify_guest_key():
+        if self._host.key is not None and not await self._certificate.certify_guest_key():
             # The first certificate may have expired while the pod was pending. A restart gets a new one.
             cause = "it got no certificate for the key of its guest"
             self._on_refusal(cause)
@@ -138,7 +135,7 @@ class Service:
             one_refusal_ends=spec.update_checks.on_violation is training.OnViolation.FAIL_TRAINING,
         )
         self._server = server.ExchangeServer(
-            config, spec, self._driver, self._progress, self._journal, self._guest
+            config, spec, self._driver, self._progress, self._journal, self._host
         )
         port = await self._server.start(self._certificate.credentials.server_credentials())
         address = coordinator_link.advertised_address(config, port)

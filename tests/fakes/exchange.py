@@ -27,7 +27,7 @@ from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
-from coordinator.aggregator import hub_messages
+from coordinator.aggregator import hosts, hub_messages
 from coordinator.aggregator.driver import app_handle, client_links, core, payloads
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import round_rules
@@ -344,7 +344,7 @@ class Federation:
             short_wait_seconds=exchange_server.short_wait_seconds(self._clusters),
             certified_since=self._certified_since,
             settings=traffic.TrafficSettings(self._encoding, self._is_rounded),
-            guest=self.guest,
+            aggregator_host=self.guest or hosts.Host(),
             blobs=self.blobs,
             output=client_output.ClientOutput(f"{NAMESPACE}/{NAME}"),
         )

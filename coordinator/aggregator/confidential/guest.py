@@ -11,12 +11,15 @@ from __future__ import annotations
 import collections
 import dataclasses
 import functools
+import pathlib
 from collections.abc import Collection, Iterable
 from typing import Any
 
+from cryptography.hazmat.primitives.asymmetric import ec
 from flwr.app import Message
 
 from coordinator.aggregator import config as configs
+from coordinator.aggregator import hosts
 from coordinator.aggregator.confidential import chip as chips
 from coordinator.aggregator.rounds import events
 from federation.attestation import evidence, guest_policy, snp
@@ -39,7 +42,10 @@ class _Gate:
     known_keys: frozenset[str]
 
 
-class Guest:
+class Guest(hosts.Host):
+    key: ec.EllipticCurvePrivateKey
+    hides_updates = True
+
     def __init__(
         self, config: configs.AggregatorConfig, settings: guest_policy.AttestedSettings, chip: chips.Chip
     ) -> None:
@@ -79,6 +85,12 @@ class Guest:
             if reply.has_content() and (not is_evaluation or any(reply.content.array_records.values())):
                 nodes_by_type[message_type].add(reply.metadata.src_node_id)
         return next(filter(None, map(self._why_too_few, nodes_by_type.values())), "")
+
+    def add_app_files(self, directory: pathlib.Path) -> None:
+        """Add none, because the gates have verified only the app."""
+
+    def limit_imports(self, directory: pathlib.Path) -> pathlib.Path:
+        return directory
 
     def _why_too_few(self, nodes: Collection[int]) -> str:
         gates = [self._gates[node] for node in nodes]

@@ -6,10 +6,9 @@ import contextlib
 import functools
 import zlib
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING
 
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import progress_collector
+from coordinator.aggregator import hosts, progress_collector
 from coordinator.aggregator.driver import core
 from coordinator.aggregator.exchange import admission, client_output, servicer, traffic
 from coordinator.aggregator.journal import database, schema
@@ -23,9 +22,6 @@ from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
-
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
 
 SHUTDOWN_GRACE_SECONDS = 2.0
 QUIET_SECONDS, PING_ANSWER_SECONDS = 20, 10
@@ -130,7 +126,7 @@ class ExchangeServer:
         driver: core.Driver,
         progress: progress_collector.Collector,
         journal: database.Journal,
-        guest: guests.Guest | None,
+        aggregator_host: hosts.Host,
     ) -> None:
         self._config = config
         output = client_output.ClientOutput(
@@ -142,7 +138,8 @@ class ExchangeServer:
             driver,
             progress,
             verification.Verifier(
-                checks.read_limits(spec, hides_values=guest is not None), _keep_unchecked(progress, journal)
+                checks.read_limits(spec, hides_values=aggregator_host.hides_updates),
+                _keep_unchecked(progress, journal),
             ),
             node_of=functools.partial(node_ids.node_id, config.namespace, config.name),
             run_id=node_ids.run_id(config.namespace, config.name),
@@ -152,7 +149,7 @@ class ExchangeServer:
             short_wait_seconds=short_wait_seconds(config.expected_clusters),
             certified_since=config.certified_since,
             settings=traffic_settings(spec.communication, config.listen_address, config.advertised_host),
-            guest=guest,
+            aggregator_host=aggregator_host,
             output=output if config.logs_client_output else None,
             blobs=None
             if config.package_store is None or config.app_bundle is None

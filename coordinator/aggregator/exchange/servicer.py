@@ -13,11 +13,11 @@ import functools
 import re
 import time
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any, TypeVar
 
 from flwr.app import Message
 
-from coordinator.aggregator import progress_collector
+from coordinator.aggregator import hosts, progress_collector
 from coordinator.aggregator.driver import core, payloads
 from coordinator.aggregator.exchange import admission, client_output, client_sessions, standby, traffic
 from coordinator.aggregator.journal import database, disk_space, entries
@@ -39,9 +39,6 @@ from federation.wire import limits as wire_limits
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 import grpc.aio  # isort: skip
-
-if TYPE_CHECKING:
-    from coordinator.aggregator.confidential import guest as guests
 
 _OLDER_LIBRARY = re.compile(r"No module named 'federation\.|cannot import name '\w+' from 'federation")
 """How the import of a library of Hanse fails at an edge whose version lacks it."""
@@ -80,7 +77,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         short_wait_seconds: float = 0.0,
         certified_since: float = 0.0,
         settings: traffic.TrafficSettings | None = None,
-        guest: guests.Guest | None = None,
+        aggregator_host: hosts.Host,
         blobs: sending.Blobs | None = None,
         output: client_output.ClientOutput | None = None,
     ) -> None:
@@ -95,7 +92,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         output: takes the lines of ClientApps; None to ask for none.
         """
         self._driver = driver
-        self._guest = guest
+        self._host = aggregator_host
         self._blobs = blobs
         self._output = output
         self._progress = progress
@@ -127,8 +124,7 @@ class Exchange(pb_grpc.ExchangeServicer):
                 response_serializer=pb.BundleChunk.SerializeToString,
             ),
         }
-        if self._guest is not None:
-            handlers |= self._guest.handlers()
+        handlers |= self._host.handlers()
         server.add_generic_rpc_handlers((grpc.method_handlers_generic_handler(SERVICE, handlers),))
 
     def expect(self, clusters: Iterable[str]) -> None:
@@ -138,8 +134,7 @@ class Exchange(pb_grpc.ExchangeServicer):
 
     def _admit(self, context: Any) -> None:
         """Check the caller of a session. Raises: Denied unless the caller takes part in this training."""
-        if self._guest is not None:
-            self._guest.admit(context)
+        self._host.admit(context)
         self._roster.admit(context)
 
     async def FetchBlob(self, request: pb.FetchBlobRequest, context: Any) -> None:
@@ -469,9 +464,9 @@ class Exchange(pb_grpc.ExchangeServicer):
                 verdict = await self._verifier.check_values(sent, header, reply)
                 # A confidential aggregator records no drift. The hub could add clusters with known updates,
                 # and learn about the others from the angles to these.
-                compares = self._progress.recorder.compares and self._guest is None
+                compares = self._progress.recorder.compares and not self._host.hides_updates
                 # Nor does it record whether an update is zero.
-                transfer.is_echo = self._guest is None and echoes.is_echo(sent.header, header)
+                transfer.is_echo = not self._host.hides_updates and echoes.is_echo(sent.header, header)
                 if compares and isinstance(verdict, events.Accepted):
                     transfer.read_sketch = functools.partial(drift.read_sketch, sent, header, reply)
                     if sum(len(source) for source in sent.arrays.values()) > HELD_MODEL_BYTES:

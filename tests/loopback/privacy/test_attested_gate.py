@@ -173,7 +173,7 @@ def test_an_aggregator_that_gets_no_certificate_ends(scene: Scene, monkeypatch: 
         federation.progress,
         federation.journal,
         on_refusal=refusals.append,
-        guest=federation.guest,
+        aggregator_host=federation.guest,
     )
     with pytest.raises(ConnectionError, match="no certificate") as raised:
         aggregator.start()

@@ -20,7 +20,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
-from coordinator.aggregator import hub_messages, progress_collector
+from coordinator.aggregator import hosts, hub_messages, progress_collector
 from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.exchange import servicer
 from coordinator.aggregator.journal import entries as journal_entries
@@ -92,6 +92,7 @@ class ExchangeServer:
             node_of=NODES.__getitem__,
             run_id=RUN_ID,
             journal=self.journal,
+            aggregator_host=hosts.Host(),
             message_limits=wire_limits.MessageLimits(),
         )
         scope = authorisation.exchange_scope(TD, NAMESPACE, NAME)

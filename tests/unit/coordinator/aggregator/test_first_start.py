@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 
-from coordinator.aggregator import app, config, final_report
+from coordinator.aggregator import app, config, final_report, hosts
 from coordinator.aggregator.journal import database, lock, schema
 from federation.runtime import pod_states
 from tests.fakes import exchange, system_calls
@@ -36,7 +36,8 @@ def aggregator(place: Path, **fields: Any) -> app.Aggregator:
             model_store=(place / "models").as_uri(),
             termination_log=place / "termination-log",
             **fields,
-        )
+        ),
+        hosts.Host(),
     )
 
 

@@ -7,7 +7,7 @@ import pathlib
 
 import pytest
 
-from coordinator.aggregator import app, config, endings
+from coordinator.aggregator import app, config, endings, hosts
 from federation.apps import tracebacks
 from federation.flower import host
 
@@ -35,7 +35,7 @@ def test_what_a_later_hub_says_besides_is_passed_over() -> None:
     """The image stays when the hub is upgraded, and its aggregator still starts."""
     settings = config.AggregatorConfig.read(json.dumps(SAID).encode())
     assert settings.name == "hospitals"
-    app.Aggregator(settings)
+    app.Aggregator(settings, hosts.Host())
 
 
 @pytest.mark.parametrize(
