@@ -34,7 +34,7 @@ from federation.serving import request_metrics
 from federation.telemetry import metrics
 from federation.trust import authorisation
 from hanse.cli import root
-from hanse.cli.common import output
+from hanse.cli.common import help_pages, output
 from hanse.cli.training import watch
 from hanse.edge.audit import stop_causes
 
@@ -63,7 +63,7 @@ def commands() -> str:
     common = [row for row, number in everywhere.items() if number > COMMON]
     parts = [
         "# Commands",
-        "`hanse --help` shows the same. Most commands also take:",
+        "`hanse help COMMAND` shows the same text in a terminal. Most commands also accept these options:",
         table("option | effect", common),
         "## Exit codes",
         table("code | meaning", ((f"`{code}`", text) for code, text in output.EXIT_CODES.items())),
@@ -72,9 +72,12 @@ def commands() -> str:
         table("field | meaning", ((f"`{name}`", text) for name, text in watch.FIELDS.items())),
     ]
     for name, command in by_name.items():
-        parts += [f"## {name}", inspect.cleandoc(command.help or "")]
+        paragraphs, examples = help_pages.read_help(command)
+        parts += [f"## {name}", *paragraphs]
         if rows := [row for row in _options(command) if row not in common]:
             parts.append(table("argument or option | effect", rows))
+        lines = (f"# {example.comment}\n{help_pages.fold(example.command, 76)}" for example in examples)
+        parts.append("```shell\n" + "\n\n".join(lines) + "\n```")
     return "\n\n".join(parts)
 
 
@@ -87,19 +90,7 @@ def _commands(command: click.Command, name: str) -> Iterator[tuple[str, click.Co
 
 
 def _options(command: click.Command) -> list[tuple[str, str]]:
-    rows = []
-    for parameter in command.params:
-        name = parameter.make_metavar(click.Context(command))
-        if isinstance(parameter, click.Option):
-            name = ", ".join(parameter.opts) + (
-                "" if parameter.is_flag else f" {name.removesuffix(' RANGE')}"
-            )
-        text = getattr(parameter, "help", None) or ""
-        default = parameter.default.value if isinstance(parameter.default, enum.Enum) else parameter.default
-        if default and not callable(default) and "default" not in text:
-            text = f"{text.removesuffix('.')} (default: {default})."
-        rows.append((f"`{name}`", text))
-    return rows
+    return [(f"`{name}`", text) for name, text in map(help_pages.describe_parameter, command.params)]
 
 
 # ---- resources -------------------------------------------------------------------------------------------
@@ -139,9 +130,17 @@ def _objects(node: Mapping[str, Any], path: str) -> Iterator[str]:
         if inner.get("properties"):
             nested.append((inner, inner_path))
             type_name = f"[{type_name}](#{re.sub(r'[^a-z0-9]', '', inner_path.lower())})"
-        default = [_format_default(child, is_required=name in node.get("required", ()))] if is_spec else []
+        is_required = name in node.get("required", ())
+        default = [_format_default(child, is_required=is_required)] if is_spec else []
         # The site breaks code in mid-word when a column is narrow, so the name is bold instead.
-        rows.append((f"**{name}**", type_name, *default, _describe_field(name, child, is_spec=is_spec)))
+        rows.append(
+            (
+                f"**{name}**",
+                type_name,
+                *default,
+                _describe_field(name, child, is_spec=is_spec, is_required=is_required),
+            )
+        )
     yield f"{'###' if '.' in path else '##'} {path}"
     yield table("Field | Type | Default | Description" if is_spec else "Field | Type | Description", rows)
     for inner, inner_path in nested:
@@ -172,18 +171,15 @@ def _format_default(node: Mapping[str, Any], *, is_required: bool) -> str:
     return "required" if is_required else ""
 
 
-def _describe_field(name: str, node: Mapping[str, Any], *, is_spec: bool) -> str:
+def _describe_field(name: str, node: Mapping[str, Any], *, is_spec: bool, is_required: bool) -> str:
     """Return a field's description without its default and bounds. In a spec, say when it may change."""
     whole = node["description"].removeprefix(f"{name} ")
-    text = re.split(
-        r" (?:Required|No default|Default .*?|At most \d+ \w+|Range .*?|Set by .*?|One of .*?|"
-        r"(?:May|Cannot) change .*?)\.(?: |$)",
-        whole,
-    )[0]
-    if "enum" in node:
-        text = f"{text} One of {', '.join(node['enum'])}."
-    if is_spec and (change := next((rule for rule in meta.Change if whole.endswith(rule)), None)):
-        text = f"{text} *{change.value}*"
+    start = max(whole.rfind(rule.removesuffix(".")) for rule in meta.Change)
+    text, change = whole[:start].rstrip(), whole[start:]
+    if is_spec:
+        for sentence in reversed(schema.describe_constraints(node, is_required=is_required)):
+            text = text.removesuffix(f" {sentence}")
+        text = f"{text} *{change}*"
     text = re.sub(r"^(is|are) ", "", text)
     return text[:1].upper() + text[1:]
 

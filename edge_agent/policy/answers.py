@@ -41,7 +41,8 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
         )
     elif masks is not None:
         answer.append(
-            f"Secure aggregation allows the hub to read your model updates only in a sum with those of {masks.known_members - 1} or more edges that you know. Your metrics are not masked."
+            "Secure aggregation allows the hub to read your model updates only in a sum with those of "
+            f"{masks.known_members - 1} or more edges that you know. Your metrics are not masked."
         )
     partners = "" if masks is None else ", and that the other edges do not all collude with the hub"
     return [*answer, f"You have to trust that {_CODE} do not hide records{partners}.", _NEIGHBOURS, _MODEL]

@@ -21,14 +21,16 @@ class Shell(enum.StrEnum):
 
 
 def completion(
-    shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="bash, zsh or fish.")],
+    shell: Annotated[Shell, typer.Argument(metavar="SHELL", help="The shell: bash, zsh or fish.")],
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Print the shell completion script.
 
-    `hanse --install-completion` installs it permanently.
+    To install it permanently, run `hanse --install-completion`.
 
-    Example: `source <(hanse completion bash)`
+    Examples:
+        # Enable completion in this shell
+        source <(hanse completion bash)
     """
     completion_class = shell_completion.get_completion_class(shell.value)
     assert completion_class is not None  # typer has registered its own

@@ -13,7 +13,7 @@ from typing import Any
 
 from coordinator.operator.enrollment import token_secrets, tokens
 from federation.api import cluster as cluster_api
-from federation.api import images
+from federation.api import images, meta
 from federation.kube import client, errors
 from federation.wire import addresses, name_resolution
 from hanse.api_server import kube_api, lab_addresses
@@ -254,10 +254,14 @@ async def _is_connected(api: client.Client, cluster: str) -> bool:
         return False
 
 
-async def listed(session: Session, namespace: str) -> list[tokens.TokenRecord]:
+async def listed(
+    session: Session, namespace: str, selector: meta.LabelSelector | None = None
+) -> list[tokens.TokenRecord]:
     """Return what the hub knows of its tokens. A note names each Secret that cannot be read."""
     records = []
     for secret in (await session.api.list("Secret", namespace, labels=token_secrets.LABEL)).items:
+        if selector is not None and not selector.matches(secret["metadata"].get("labels") or {}):
+            continue
         try:
             records.append(token_secrets.record_of(secret))
         except token_secrets.InvalidTokenSecret as error:
@@ -265,9 +269,14 @@ async def listed(session: Session, namespace: str) -> list[tokens.TokenRecord]:
     return records
 
 
+def read_id(token_or_id: str) -> str:
+    """Return a token's ID, so that a message never repeats its secret."""
+    return token_or_id.removeprefix(tokens.PREFIX).partition(".")[0]
+
+
 async def revoke(session: Session, namespace: str, token_or_id: str) -> str:
     """Delete a token, and return its ID. Raises: Refused."""
-    token_id = token_or_id.removeprefix(tokens.PREFIX).partition(".")[0]
+    token_id = read_id(token_or_id)
     if not await kube_api.existed(session.api.delete("Secret", token_secrets.name_of(token_id), namespace)):
         raise Refused(f"there is no token {token_id}; `hanse token list` shows all tokens")
     return token_id

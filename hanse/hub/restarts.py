@@ -62,7 +62,7 @@ class Restart:
     @property
     def loses_rounds(self) -> bool:
         """Whether it deletes the last copy of finished rounds. Only a person at a terminal can agree."""
-        return _loses_rounds(self.earlier)
+        return loses_rounds_at_stop(self.earlier)
 
 
 async def needed(session: Session, objects: Iterable[client.Object]) -> list[Restart]:
@@ -91,7 +91,7 @@ async def _needed(session: Session, manifest: client.Object) -> Restart | None:
         is_by_hub = _hub_trains_again(changed)
         if not is_by_hub and changed.spec["app"] == earlier.spec["app"]:
             return None
-    if _loses_rounds(earlier):
+    if loses_rounds_at_stop(earlier):
         is_by_hub = False  # the hub would keep the failed run
     concerns = [*_about_rounds(session, earlier)]
     if not is_by_hub:
@@ -111,7 +111,7 @@ def _stores_model_at_stop(training: Training) -> bool:
     return training.phase == reasons.TrainingPhase.RUNNING and running.reason not in _RECOVERING
 
 
-def _loses_rounds(training: Training) -> bool:
+def loses_rounds_at_stop(training: Training) -> bool:
     spec = training_api.read_spec(training.spec)[0]
     return last_copy.must_keep_journal(spec, training.status) and not _stores_model_at_stop(training)
 
@@ -142,7 +142,7 @@ def _advise_on_rounds(session: Session, training: Training) -> str:
 def _about_rounds(session: Session, earlier: Training) -> list[str]:
     name, number = earlier.full_name, earlier.current_round
     if earlier.has_ended:
-        if not _loses_rounds(earlier):
+        if not loses_rounds_at_stop(earlier):
             return []
         retry = session.command("trainings", "retry", name)
         return [
@@ -152,7 +152,7 @@ def _about_rounds(session: Session, earlier: Training) -> list[str]:
     state = f"{name} is {earlier.phase}" + (f" in round {number}" if number else "")
     if _stores_model_at_stop(earlier):
         return [f"{state}. It is stopped, and stores the model of its last finished round, if it has one."]
-    if _loses_rounds(earlier):
+    if loses_rounds_at_stop(earlier):
         return [f"{state}, and cannot store a model now. Its finished rounds are deleted with its journal."]
     return [f"{state}. It is stopped."]
 
@@ -189,7 +189,7 @@ async def end(session: Session, restart: Restart) -> str:
     if not earlier.has_ended:
         # A question and downloads lie between `needed` and now, and a stop cannot be undone.
         current = await trainings.get(session, earlier.full_name)
-        if _loses_rounds(current) and not restart.loses_rounds:
+        if loses_rounds_at_stop(current) and not restart.loses_rounds:
             raise Failed(_advise_on_rounds(session, current))
         earlier = await _stop(session, earlier)
     place = earlier.namespace, earlier.name
@@ -219,7 +219,11 @@ async def _stop(session: Session, running: Training) -> Training:
     stopped = await _await_end(session, running)
     spec = training_api.read_spec(stopped.spec)[0]
     is_completed = stopped.phase == reasons.TrainingPhase.COMPLETED
-    if not _loses_rounds(running) and not is_completed and last_copy.lacks_stored_model(spec, stopped.status):
+    if (
+        not loses_rounds_at_stop(running)
+        and not is_completed
+        and last_copy.lacks_stored_model(spec, stopped.status)
+    ):
         raise Failed(
             f"{name} has ended without a stored model of its last rounds, so it is not replaced: "
             f"{stopped.message} To start over without its rounds, repeat the command"

@@ -7,7 +7,9 @@ import pathlib
 from collections.abc import Awaitable, Callable
 from typing import Any, TypeVar
 
+import click
 import pytest
+import typer.main
 from typer import testing
 
 from federation.kube import client, errors
@@ -20,6 +22,16 @@ _T = TypeVar("_T")
 def hanse(*words: object, **options: Any) -> testing.Result:
     """Run `hanse ...` in this process. options: those of `CliRunner.invoke`."""
     return testing.CliRunner().invoke(root.app, [str(word) for word in words], **options)
+
+
+def list_commands() -> dict[tuple[str, ...], click.Command]:
+    """Return `hanse` and every group and command below it, by the words that are typed."""
+    commands = {}
+    pending: list[tuple[tuple[str, ...], click.Command]] = [((), typer.main.get_command(root.app))]
+    for path, command in pending:
+        commands[path] = command
+        pending += [((*path, name), below) for name, below in getattr(command, "commands", {}).items()]
+    return commands
 
 
 class Terminal:

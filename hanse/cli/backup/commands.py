@@ -35,14 +35,17 @@ def export(
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Export a hub to an encrypted file of at most 1 GiB, for `hanse import`.
+    """Export a hub to an encrypted file.
 
-    It has the CA, clusters, tokens' hashes, trainings with status, apps and rounds, model services and the
-    records of models. Volumes, teams' Secrets and role bindings are not in it.
+    The file can hold up to 1 GiB. It contains the CA, the clusters, the token hashes, the trainings with
+    their status, apps and rounds, the model services and the records of models. It does not contain volumes,
+    teams' Secrets or role bindings.
 
-    To move a hub, suspend its trainings, export it, and then copy the volumes.
+    To move a hub, suspend its trainings, export it, copy the volumes, and run `hanse import`.
 
-    Example: `hanse export hub.hanse --context old`
+    Examples:
+        # Back up a hub
+        hanse export hub.hanse --context old
     """
     session = options.session()
     from hanse.backup import archives, exporting
@@ -71,23 +74,30 @@ def export(
 
 
 def import_(
-    file: Annotated[Path, typer.Argument(metavar="FILE", help="The file of `hanse export`.")],
+    file: Annotated[Path, typer.Argument(metavar="FILE", help="The file that `hanse export` wrote.")],
     passphrase_file: PassphraseFile = None,
     restart_unfinished: Annotated[
         bool,
-        typer.Option("--restart-unfinished", help="Start trainings again whose journal's PVC is missing."),
+        typer.Option("--restart-unfinished", help="Start trainings over if their journal's PVC is missing."),
     ] = False,
-    check: Annotated[bool, typer.Option("--check", help="Check file and hub, and change nothing.")] = False,
+    check: Annotated[
+        bool, typer.Option("--check", help="Check the file and the hub without changing anything.")
+    ] = False,
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Import an exported hub into a newly installed one. Requires cluster administrator rights.
+    """Import an exported hub into a newly installed one.
 
-    The hub's CA is replaced, and its coordinator stops meanwhile. Trainings continue from their journals.
-    Afterwards, point the old hub's address to this one: edges reconnect without a token. If the command is
-    interrupted, run it again.
+    This requires cluster administrator rights. It stops the coordinator while it replaces the hub's CA, and
+    trainings then continue from their journals. If the command is interrupted, run it again.
 
-    Example: `hanse import hub.hanse --context new`
+    Afterwards, point the old hub's address to this one, and the edges reconnect without a token.
+
+    Examples:
+        # Check first that the import would work
+        hanse import hub.hanse --context new --check
+        # Import the hub
+        hanse import hub.hanse --context new
     """
     session = options.session()
     from hanse.backup import archives, exporting, importing

@@ -11,14 +11,18 @@ from hanse.cli.common import output
 from hanse.session import errors, suggestions
 from hanse.session.session import NoKubeconfig
 
+_ABOUT_RUNS = frozenset({"trainings", "models", "runs", "watch", "logs", "report", "serve", "journal"})
+"""A user who types these commands without a cluster may mean a simulation."""
+
 
 @contextlib.contextmanager
-def after_errors(command: str) -> Iterator[None]:
+def after_errors(command: str, family: str) -> Iterator[None]:
+    """family: the command or group directly below `hanse`."""
     try:
         with errors.explained(command):
             yield
     except (errors.Error, errors.Interrupted) as error:
-        output.print_error(f"{error}{_alternative(error)}")
+        output.print_error(f"{error}{_alternative(error) if family in _ABOUT_RUNS else ''}")
         raise typer.Exit(_exit_code(error)) from None
 
 

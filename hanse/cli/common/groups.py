@@ -8,7 +8,7 @@ from __future__ import annotations
 import difflib
 import re
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -16,7 +16,7 @@ import click
 import typer
 from typer import core
 
-from hanse.cli.common import output
+from hanse.cli.common import help_pages, output
 
 _F = TypeVar("_F", bound=Callable[..., Any])
 
@@ -38,20 +38,27 @@ typer.main.TyperArgument = _Argument  # type: ignore[attr-defined]
 
 
 def group(
-    name: str, text: str, example: str, *, completes: bool = False, cls: type[Group] | None = None
+    name: str,
+    text: str,
+    examples: Mapping[str, str],
+    *,
+    completes: bool = False,
+    cls: type[Group] | None = None,
 ) -> Commands:
     """Return a group without commands. `text` is its description in the list of groups.
 
+    examples: commands by their comment.
     completes: whether it has the options that install the completion of a shell.
     cls: the group's class (default: Group).
     """
+    lines = "".join(f"\n    # {comment}\n    {command}" for comment, command in examples.items())
     return Commands(
         name=name,
         cls=cls or Group,
-        help=f"{text}\n\nExample: `{example}`",
+        help=f"{text}\n\nExamples:{lines}",
         no_args_is_help=True,
         add_completion=completes,
-        rich_markup_mode="markdown",
+        rich_markup_mode=None,
         pretty_exceptions_enable=False,
         context_settings={"help_option_names": ["-h", "--help"]},
     )
@@ -69,20 +76,30 @@ class Command(core.TyperCommand):
     """A command with the options that all commands have."""
 
     def __init__(self, *arguments: Any, params: list[click.Parameter] | None = None, **settings: Any) -> None:
-        quiet = "Print results and errors only."
-        verbose = "Print each request to a cluster, and errors in full."
+        quiet = "Print only results and errors."
+        verbose = "Print more detail, such as each API request and full errors."
         common = [
             _common(output.QUIET, quiet, "-q", "--quiet", is_flag=True, default=False),
             _common(output.VERBOSE, verbose, "-v", "--verbose", is_flag=True, default=False),
         ]
         super().__init__(*arguments, params=[*(params or ()), *common], **settings)
 
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        help_pages.write(ctx, formatter, {})
+
     def invoke(self, ctx: click.Context) -> Any:
         """Run the command. An error that the user can correct ends it with one sentence."""
         from hanse.cli.common import exits  # it imports the Kubernetes client, for which help does not wait
 
-        with output.with_options(ctx.meta), exits.after_errors(ctx.info_name or "hanse"):
+        with output.with_options(ctx.meta), exits.after_errors(ctx.info_name or "hanse", _find_family(ctx)):
             return super().invoke(ctx)
+
+
+def _find_family(context: click.Context) -> str:
+    """Return the name of the command or group directly below `hanse`."""
+    while context.parent is not None and context.parent.parent is not None:
+        context = context.parent
+    return context.command.name or ""
 
 
 class Connecting(Command):
@@ -90,7 +107,7 @@ class Connecting(Command):
 
     def __init__(self, *arguments: Any, params: list[click.Parameter] | None = None, **settings: Any) -> None:
         file = "The kubeconfig file (default: KUBECONFIG or ~/.kube/config)."
-        context = "The context in the kubeconfig (default: the current one)."
+        context = "The kubeconfig context (default: the current one)."
         cluster = [
             _common(output.KUBECONFIG, file, "--kubeconfig", metavar="FILE", type=click.Path(path_type=Path)),
             _common(output.CONTEXT, context, "--context", metavar="NAME", type=click.STRING),
@@ -121,6 +138,14 @@ class Group(core.TyperGroup):
         # A click that has this error suggests a command itself, and typer would do it a second time.
         self.suggest_commands = not hasattr(click.exceptions, "NoSuchCommand")
 
+    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        help_pages.write(ctx, formatter, self.summarize_commands())
+
+    def summarize_commands(self) -> Mapping[str, Sequence[help_pages.Row]]:
+        """Return the commands with their summaries, by the title under which the help lists them."""
+        rows = [(name, help_pages.read_help(command)[0][0]) for name, command in self.commands.items()]
+        return {"Commands": rows}
+
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the command that was typed: `hanse training list` is `hanse trainings list`."""
         for name in (cmd_name, f"{cmd_name}s", cmd_name.removesuffix("s")):
@@ -148,8 +173,9 @@ class Group(core.TyperGroup):
                 windows_expand_args=windows_expand_args,
                 **extra,
             )
-        except click.exceptions.NoArgsIsHelpError as error:  # the help is printed by now
+        except click.exceptions.NoArgsIsHelpError as error:
             code = error.exit_code
+            typer.echo(error.format_message())
         except click.ClickException as error:
             code = error.exit_code
             _explain(error)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import dataclasses
 import pkgutil
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
 import click
@@ -14,7 +14,7 @@ import typer.core
 import typer.main
 from click import shell_completion
 
-from hanse.cli.common import groups
+from hanse.cli.common import groups, help_pages
 
 
 @dataclasses.dataclass(frozen=True)
@@ -34,7 +34,7 @@ class Entry:
         target = pkgutil.resolve_name(f"hanse.cli.{self.place}")
         if isinstance(target, typer.Typer):
             return typer.main.get_group(target)
-        alone = groups.group(name, self.summary, "")
+        alone = groups.group(name, self.summary, {})
         alone.command(name, connects=self.connects)(target)
         return typer.main.get_group(alone).commands[name]
 
@@ -73,9 +73,11 @@ class LazyGroup(groups.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(self.commands)
 
-    def format_help(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        with self._summaries_only():
-            super().format_help(ctx, formatter)
+    def summarize_commands(self) -> Mapping[str, Sequence[help_pages.Row]]:
+        return {
+            title: [(name, entry.summary) for name, entry in section.items()]
+            for title, section in self.sections.items()
+        }
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[shell_completion.CompletionItem]:
         with self._summaries_only():
@@ -85,8 +87,8 @@ class LazyGroup(groups.Group):
     def _summaries_only(self) -> Iterator[None]:
         commands = self.commands
         self.commands = {
-            name: typer.core.TyperCommand(name, help=entry.summary, rich_help_panel=title)
-            for title, section in self.sections.items()
+            name: typer.core.TyperCommand(name, help=entry.summary)
+            for section in self.sections.values()
             for name, entry in section.items()
         }
         try:

@@ -12,7 +12,9 @@ Name = Annotated[
     str | None,
     typer.Option(
         "--name",
-        help=f"A name of up to {run_notes.MAX_NAME_CHARACTERS} characters, by which commands find the run.",
+        help=f"A name by which other commands can find the run, of up to {run_notes.MAX_NAME_CHARACTERS} "
+        "characters.",
+        metavar="NAME",
     ),
 ]
 Note = Annotated[
@@ -20,5 +22,9 @@ Note = Annotated[
 ]
 Tags = Annotated[
     list[str] | None,
-    typer.Option("--tag", help=f"Add this tag to the run; up to {run_notes.MAX_TAGS} times."),
+    typer.Option(
+        "--tag",
+        help=f"Add a tag to the run. Can be repeated up to {run_notes.MAX_TAGS} times.",
+        metavar="TAG",
+    ),
 ]

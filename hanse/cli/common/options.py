@@ -19,7 +19,7 @@ from hanse.session.reporter import Reporter
 from hanse.session.session import Session
 
 HubNamespace = Annotated[
-    str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The namespace of the hub.")
+    str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The hub's namespace.")
 ]
 
 Namespace = Annotated[
@@ -30,33 +30,45 @@ Namespace = Annotated[
 ]
 
 InstalledIn = Annotated[
-    str, typer.Option("--hub-namespace", metavar="NAMESPACE", help="Where the hub is installed.")
+    str, typer.Option("--hub-namespace", metavar="NAMESPACE", help="The hub's namespace.")
 ]
 
 EdgeNamespace = Annotated[
-    str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The namespace of the edge agent.")
+    str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The edge agent's namespace.")
 ]
 
 
 Labels = Annotated[
     str,
     typer.Option(
-        "-l", "--selector", metavar="LABELS", help="Only clusters with these labels, such as region=europe."
+        "-l",
+        "--selector",
+        metavar="LABELS",
+        help="Include only clusters with these labels, such as region=europe.",
+    ),
+]
+
+
+Selector = Annotated[
+    str,
+    typer.Option(
+        "-l",
+        "--selector",
+        metavar="LABELS",
+        help="Filter by a label selector, such as env=test or 'tier in (a,b)'.",
     ),
 ]
 
 
 TrainingName = Annotated[
     str,
-    typer.Argument(metavar="TRAINING", help="The training, as NAMESPACE/NAME, or as NAME with -n NAMESPACE."),
+    typer.Argument(metavar="TRAINING", help="The training, as NAMESPACE/NAME or NAME."),
 ]
 
 
 Logs = Annotated[
     bool,
-    typer.Option(
-        "--logs", help="Also show what the app prints and logs; with -v, Flower's routine lines too."
-    ),
+    typer.Option("--logs", help="Also show the app's output. With -v, include Flower's routine log lines."),
 ]
 
 Settings = Annotated[
@@ -64,7 +76,7 @@ Settings = Annotated[
     typer.Option(
         "--set",
         metavar="PATH=VALUE",
-        help="Change a field of the training, such as spec.clusters.minimum=2; can be repeated.",
+        help="Override a field of the training, such as spec.clusters.minimum=2. Can be repeated.",
     ),
 ]
 
@@ -74,7 +86,7 @@ Signatures = Annotated[
     typer.Option(
         "--signature",
         metavar="FILE",
-        help="A signature of the app, besides those in its directory .signatures; can be repeated.",
+        help="A signature of the app, in addition to those in its .signatures directory. Can be repeated.",
     ),
 ]
 
@@ -84,17 +96,17 @@ TrackerUrl = Annotated[
     typer.Option(
         "--track",
         metavar="URL",
-        help="Log the run in this MLflow server, with the credentials in MLFLOW_TRACKING_USERNAME and "
-        "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN. wandb://ENTITY/PROJECT logs it in "
-        "Weights & Biases after its end.",
+        help="Log the run to this MLflow server, or to wandb://ENTITY/PROJECT when it ends. MLflow "
+        "credentials come from MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or "
+        "MLFLOW_TRACKING_TOKEN.",
     ),
 ]
 
 
-SIMULATION = "A simulation: its directory, or a name that `hanse runs list` prints"
+SIMULATION = "A simulation's directory, or its name from `hanse runs list`"
 """The help of an argument for `run_finder.simulation`, without a full stop."""
 
-SIMULATION_OR_TRAINING = f"{SIMULATION}. Or a training on a cluster: NAMESPACE/NAME, or NAME with -n"
+SIMULATION_OR_TRAINING = f"{SIMULATION}. For a training on a cluster, pass NAMESPACE/NAME, or NAME with -n"
 """The same for `run_finder.find`."""
 
 

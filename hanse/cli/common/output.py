@@ -56,7 +56,10 @@ class Output(StrEnum):
 
 
 Form = Annotated[
-    Output, typer.Option("-o", "--output", help="text, wide (tables with more columns), json or yaml.")
+    Output,
+    typer.Option(
+        "-o", "--output", metavar="FORMAT", help="The output format: text, wide (more columns), json or yaml."
+    ),
 ]
 
 

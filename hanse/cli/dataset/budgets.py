@@ -9,7 +9,7 @@ from typing import Annotated
 import typer
 
 from federation.api import sentences
-from hanse.cli.common import options, output
+from hanse.cli.common import help_pages, options, output
 from hanse.display import tables
 from hanse.edge import access
 from hanse.edge.audit import budgets as edge_budgets
@@ -20,39 +20,46 @@ EPSILONS = (1.0, 3.0, 10.0)
 RUNS = 5
 
 
+@help_pages.grouped({"Planning": "--plan --epsilon --runs --set"})
 def budget(
     name: Annotated[
         str,
         typer.Argument(
             metavar="[NAME|DIR]",
-            help="The dataset (default: all). With --plan: a simulation's directory (default: this one).",
+            help="The dataset (default: all). With --plan, a project's directory (default: the current one).",
         ),
     ] = "",
     plan: Annotated[
         bool,
         typer.Option(
             "--plan",
-            help="Train on this machine with several epsilons, and show the metrics. This spends no budget "
-            "and protects no person, so give DIR public or synthetic rows, as many as the real ones.",
+            help="Train locally with several epsilons, and show the metrics. This spends no budget and "
+            "protects nobody, so use as many public or synthetic rows as you have real ones.",
         ),
     ] = False,
     epsilons: Annotated[
         list[float] | None,
-        typer.Option(
-            "--epsilon", help="With --plan: an epsilon to try; can be repeated (default: 1, 3, 10)."
-        ),
+        typer.Option("--epsilon", help="An epsilon to try (default: 1, 3 and 10). Can be repeated."),
     ] = None,
     runs: Annotated[
         int | None,
-        typer.Option(help=f"With --plan: trainings for each epsilon (default: {RUNS}).", min=1, max=1000),
+        typer.Option(
+            help=f"How many trainings to run for each epsilon, up to 1,000 (default: {RUNS}).",
+            min=1,
+            max=1000,
+        ),
     ] = None,
     settings: options.Settings = None,
     namespace: options.EdgeNamespace = "hanse",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show the privacy budgets of an edge's datasets, or plan one.
+    """Show an edge's privacy budgets, or plan one.
 
-    Examples: `hanse datasets budget`, `hanse datasets budget --plan simulations/hospitals`
+    Examples:
+        # See what your datasets have spent
+        hanse datasets budget
+        # See how epsilon would affect a model
+        hanse datasets budget --plan simulations/hospitals
     """
     session = options.session()
     if plan:

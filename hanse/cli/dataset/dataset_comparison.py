@@ -28,7 +28,7 @@ def compare(
         Path | None,
         typer.Argument(
             metavar="[DIR]",
-            help="Compare the edges of this directory, as `hanse simulate DIR` (default: a hub's).",
+            help="Compare the simulated edges of this project (default: the edges of the hub).",
         ),
     ] = None,
     bins: Annotated[
@@ -36,12 +36,15 @@ def compare(
         typer.Option(
             "--bins",
             metavar="COLUMN=LIST",
-            help="Limits of the bins, such as age=40,60,80, or values, such as sex=f,m; can be repeated "
-            "(default: round numbers).",
+            help="The bin edges, such as age=40,60,80, or values, such as sex=f,m (default: round numbers). "
+            "Can be repeated.",
         ),
     ] = None,
     file: Annotated[
-        str, typer.Option("--file", metavar="PATTERN", help="Only files whose name matches, such as *.csv.")
+        str,
+        typer.Option(
+            "--file", metavar="PATTERN", help="Include only files whose name matches, such as *.csv."
+        ),
     ] = "",
     labels: options.Labels = "",
     namespace: options.Namespace = "",
@@ -50,19 +53,21 @@ def compare(
     ] = 600.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Compare a dataset between clusters: rows, missing values and histograms of its tables.
+    """Compare a dataset's tables between clusters.
 
-    It reads CSV, Parquet and Excel files, and lists the files and columns that it has not compared.
+    This compares the rows, missing values and histograms of CSV, Parquet and Excel files, and lists the files
+    and columns that it skipped. Each owner's policy applies as it does to a training. Run the command again
+    later to see which edges have changed.
 
-    The stability index measures how much two edges differ, in the column that differs most: below 0.1 they
-    are alike, above 0.25 different. With few rows, both limits are higher. Each count covers at least ten
-    rows; smaller ones are merged with their neighbours, or hidden.
+    The stability index measures how much two edges differ in the column that differs most. Below 0.1 they are
+    alike and above 0.25 they are different, although both limits are higher with few rows. Counts of fewer
+    than ten rows are merged with their neighbors, or hidden.
 
-    Each owner's policy decides as for a training. Run the command again later to see which edges have
-    changed.
-
-    Examples: `hanse datasets compare heart-disease -n cardiology`,
-    `hanse datasets compare heart-disease simulations/hospitals -o wide`
+    Examples:
+        # Compare the edges of a hub
+        hanse datasets compare heart-disease -n cardiology
+        # Compare simulated edges, with histograms
+        hanse datasets compare heart-disease simulations/hospitals -o wide
     """
     session = options.session()
     if scenario is None:

@@ -27,11 +27,16 @@ def find(
     namespace: options.Namespace = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show which clusters offer a dataset, and which of them would join a training. Nothing is started.
+    """Show which clusters offer a dataset and would be asked.
 
-    The message has the rules that the owner publishes: what a training may send.
+    Nothing is started. The MESSAGE column shows the rules that each owner publishes about what a training may
+    send.
 
-    Examples: `hanse datasets find heart-disease -l region=europe`, `hanse datasets find -f training.yaml`
+    Examples:
+        # Find a dataset in one region
+        hanse datasets find heart-disease -l region=europe
+        # See whether a training would get enough clusters
+        hanse datasets find -f training.yaml
     """
     session = options.session()
     resources = packing.read_manifest(filename, settings or []) if filename else []

@@ -7,31 +7,65 @@ the schema.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Annotated, Any
 
-from hanse.cli.common import groups, options, output
+import typer
+
+from hanse.cli.common import groups, listings, options
 from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, machine_offers, reloads, uploads
 from hanse.display import tables
 from hanse.hub import offers, selectors
 
 app = groups.group(
     "datasets",
-    "List, find and compare the datasets of the federation; copy data to an edge.",
-    "hanse datasets list",
+    "Find and compare datasets, or provide them at an edge.",
+    {
+        "List the federation's datasets": "hanse datasets list",
+        "Copy files to your edge": "hanse datasets upload ./heart heart-data",
+    },
 )
 
 
 @app.command("list", connects=True)
-def show(labels: options.Labels = "", form: output.Form = output.Output.TEXT) -> None:
+def show(labels: options.Labels = "", form: listings.Form = listings.Output.TEXT) -> None:
     """List the datasets that clusters offer.
 
-    Example: `hanse datasets list -l modality=ct`
+    -l matches the labels of a dataset together with those of the cluster that offers it.
+
+    Examples:
+        # List the CT datasets
+        hanse datasets list -l modality=ct
+    """
+    get(None, labels, form)
+
+
+@app.command("get", connects=True)
+def get(
+    names: Annotated[
+        list[str] | None, typer.Argument(metavar="[NAME...]", help="The datasets (default: all).")
+    ] = None,
+    labels: options.Labels = "",
+    form: listings.Form = listings.Output.TEXT,
+) -> None:
+    """Show one or more datasets, or list all.
+
+    Examples:
+        # See which clusters offer a dataset
+        hanse datasets get heart-disease -o wide
     """
     session = options.session()
-    datasets = session.run(offers.datasets, selectors.read(labels))
+    listings.refuse_names_with_selector(names, labels)
+    datasets = listings.choose(
+        session.run(offers.datasets, selectors.read(labels)),
+        names,
+        lambda dataset: [dataset["name"]],
+        kind="dataset",
+        list_command=session.command("datasets", "list"),
+    )
     detail = f" with the labels {labels}" if labels else "; its owner declares one as an EdgeDataset"
     rows = [_row(dataset["name"], dataset["clusters"]) for dataset in datasets]
-    output.listing(form, datasets, rows, f"no cluster offers a dataset{detail}", wide=["OFFERED-BY"])
+    if_empty = f"no cluster offers a dataset{detail}"
+    listings.show(form, datasets, rows, if_empty, wanted=names, name_field="name", wide=["OFFERED-BY"])
 
 
 def _row(name: str, clusters: Sequence[dict[str, Any]]) -> tables.Row:

@@ -13,7 +13,7 @@ from federation.analytics.reader import notation
 from federation.api import dataset, meta
 from federation.api.text import yaml_text
 from hanse.analytics import column_advice
-from hanse.cli.common import options, output
+from hanse.cli.common import help_pages, options, output
 from hanse.display import tables
 from hanse.edge import machines
 from hanse.edge.datasets import proposals
@@ -22,33 +22,37 @@ from hanse.edge.membership import edge_manifests
 from hanse.session.errors import Refused
 
 
+@help_pages.grouped({"Privacy": "--person --allow --deny --share-noise"})
 def offer(
     name: Annotated[str, typer.Argument(metavar="NAME", help="The name by which trainings select the data.")],
     directory: Annotated[
-        Path, typer.Argument(metavar="DIRECTORY", help="Clients can read all that is in it.")
+        Path,
+        typer.Argument(
+            metavar="DIRECTORY", help="The directory with the data. Clients can read everything in it."
+        ),
     ],
     proposal_file: Annotated[
-        Path | None, typer.Option("--from", metavar="FILE", help="Your file of `hanse handout`.")
+        Path | None,
+        typer.Option("--from", metavar="FILE", help="The file for your edge from `hanse handout`."),
     ] = None,
     settings: Annotated[
         list[str] | None,
         typer.Option(
             "--node-config",
             metavar="KEY=VALUE",
-            help="What the app finds in context.node_config; can be repeated. $(MOUNT_PATH) stands for the "
-            "directory (default, unless a value names a path: data, with the path of its only file or else "
-            "of the directory).",
+            help="Set a value in context.node_config, where $(MOUNT_PATH) stands for the directory. Can be "
+            "repeated. Unless a value is a path, `data` is set to the directory, or to its only file.",
         ),
     ] = None,
     examples: Annotated[
-        int | None, typer.Option(min=0, metavar="N", help="Tell the hub this number of examples.")
+        int | None, typer.Option(min=0, metavar="N", help="The number of examples to declare to the hub.")
     ] = None,
     person: Annotated[
         str,
         typer.Option(
             metavar="COLUMN",
-            help="The column that has the same value in all rows of a person. A private dataset then "
-            "protects each person, and --examples counts persons.",
+            help="The column that identifies a person. A private dataset then protects each person, and "
+            "--examples counts people.",
         ),
     ] = "",
     share_noise: Annotated[
@@ -61,23 +65,28 @@ def offer(
     allow: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="COLUMN", help="Let templates use only this column; can be repeated (default: all)."
+            metavar="COLUMN", help="Allow templates to use only this column (default: all). Can be repeated."
         ),
     ] = None,
     deny: Annotated[
         list[str] | None,
-        typer.Option(metavar="COLUMN", help="Let no template use this column; can be repeated."),
+        typer.Option(metavar="COLUMN", help="Prevent templates from using this column. Can be repeated."),
     ] = None,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Offer a directory as a dataset. Each training that uses it waits for `hanse approve`.
+    """Offer a directory as a dataset.
 
-    On a machine, it writes an EdgeDataset and an EdgePolicy into one file, which you can edit or remove. On a
-    cluster, it needs --from: it copies the files into the new PVC NAME-data, and applies both objects. The
-    hub learns the name, and nothing of the files. The command warns of columns that look personal.
+    Each training that uses the dataset waits for `hanse approve`. The hub learns the dataset's name, but
+    nothing about the files, and the command warns about columns that look personal.
 
-    Example: `hanse datasets offer heart-disease /srv/heart --examples 123`
+    On a standalone edge, this writes an EdgeDataset and an EdgePolicy into one file, which you can edit or
+    remove. On a cluster, it requires --from, copies the files into a new PVC called NAME-data, and applies
+    both objects.
+
+    Examples:
+        # Offer a directory on a standalone edge
+        hanse datasets offer heart-disease /srv/heart --examples 123
     """
     from hanse.machine import offering
 

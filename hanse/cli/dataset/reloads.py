@@ -18,12 +18,14 @@ def reload(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Make all clients at your edge reread a dataset after you have changed its files.
+    """Make your edge's clients reread a changed dataset.
 
-    The trainings continue in their rounds. A bucket is fetched again. The command returns when no client has
-    the earlier data open.
+    Trainings continue in their current rounds, and a bucket is fetched again. The command returns once no
+    client has the old data open.
 
-    Example: `hanse datasets reload heart-disease`
+    Examples:
+        # Reload after replacing the files
+        hanse datasets reload heart-disease
     """
     result = access.run(options.session(), namespace, reloads.reload, dataset)
     outcome = f"No client has the earlier data of {dataset} open."

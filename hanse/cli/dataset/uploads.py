@@ -23,7 +23,7 @@ def upload(
         typer.Option(metavar="PATH", help="The target folder, created if needed (default: the PVC's root)."),
     ] = "",
     replace: Annotated[
-        bool, typer.Option("--replace", help="Replace files that are in the PVC with other content.")
+        bool, typer.Option("--replace", help="Overwrite files in the PVC whose content differs.")
     ] = False,
     image: Annotated[
         str,
@@ -32,12 +32,17 @@ def upload(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Copy files into a PersistentVolumeClaim (PVC), keeping their paths relative to DIRECTORY.
+    """Copy files into a PersistentVolumeClaim (PVC).
 
-    Files that the PVC contains already are not sent again, so after an interruption run the same command
-    again. If the PVC contains a file with other content, nothing is sent without --replace.
+    Paths stay relative to DIRECTORY. Files that the PVC already contains are skipped, so you can repeat the
+    command after an interruption. If a file in the PVC has different content, nothing is sent unless you add
+    --replace.
 
-    Examples: `hanse datasets upload ./heart heart-data`, `hanse datasets upload ./a plant --folder line-a`
+    Examples:
+        # Copy a directory into a PVC
+        hanse datasets upload ./heart heart-data
+        # Copy it into one folder of the PVC
+        hanse datasets upload ./a plant --folder line-a
     """
     session = options.session()
     result = session.run(

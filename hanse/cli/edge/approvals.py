@@ -12,7 +12,7 @@ import typer
 
 from federation.api import sentences
 from hanse.api_server import kube_api
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.edge import access
 from hanse.edge.membership import edge_manifests
 from hanse.edge.reviews import approvals, hidden_text
@@ -20,45 +20,62 @@ from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 
+@help_pages.grouped(
+    {"Reviewing": "--show --save --decided", "Deciding": "--for --reject --withdraw --request --yes"}
+)
 def approve(
     training: Annotated[
         str,
-        typer.Argument(metavar="[NAMESPACE/NAME]", help="The training (default: list those that wait)."),
+        typer.Argument(
+            metavar="[NAMESPACE/NAME]", help="The training (default: list those that are waiting)."
+        ),
     ] = "",
-    show: Annotated[bool, typer.Option("--show", help="Only show what the training asks for.")] = False,
+    show: Annotated[bool, typer.Option("--show", help="Only show the review.")] = False,
     save: Annotated[
-        Path | None, typer.Option(metavar="DIR", help="Only show it, and save the app's files there.")
+        Path | None,
+        typer.Option(metavar="DIR", help="Only show the review, and save the app's files to this directory."),
     ] = None,
     valid_seconds: Annotated[
         float | None,
         typer.Option(
             "--for",
             click_type=times.DURATION,
-            help="Let the approval expire after this time, such as 30d (default: never).",
+            help="Make the approval expire after this time, such as 30d (default: never).",
         ),
     ] = None,
     reject: Annotated[
-        str | None, typer.Option(metavar="REASON", help="Reject it. The data scientist reads the reason.")
+        str | None, typer.Option(metavar="REASON", help="Reject the training. Its author sees the reason.")
     ] = None,
     withdraw: Annotated[
         bool, typer.Option("--withdraw", help="Remove its approvals and rejections, so that it waits again.")
     ] = False,
     request: Annotated[
-        str, typer.Option(metavar="ID", help="Act only if it still waits with the request that you saw.")
+        str,
+        typer.Option(
+            metavar="ID", help="Act only if the training is still waiting with the request that you reviewed."
+        ),
     ] = "",
-    decided: Annotated[bool, typer.Option("--decided", help="List the approvals and rejections.")] = False,
+    decided: Annotated[bool, typer.Option("--decided", help="List past approvals and rejections.")] = False,
     yes: Annotated[bool, typer.Option("--yes", "-y", help="Approve without asking.")] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """List, review, approve or reject the trainings that are waiting for your edge's approval.
+    """Review, approve or reject trainings at your edge.
 
-    Run it with the kubeconfig of the edge. At a terminal, it shows what the training asks for, and asks you.
-    With a pipe or a redirection there, it needs --yes. Without any terminal, it approves at once. An approval
-    covers this app and run config only.
+    Run this with the edge's kubeconfig. An approval covers only the app and run config that you reviewed.
 
-    Examples: `hanse approve`, `hanse approve cardiology/hospitals --for 30d`,
-    `hanse approve cardiology/hospitals --save review`, `hanse approve cardiology/hospitals --withdraw`
+    In a terminal, the command shows the review and asks you to confirm. If you also use a pipe or a
+    redirection, it requires --yes. Without any terminal, it approves immediately.
+
+    Examples:
+        # List the trainings that are waiting
+        hanse approve
+        # Save a training's code to read it
+        hanse approve cardiology/hospitals --save review
+        # Approve it for 30 days
+        hanse approve cardiology/hospitals --for 30d
+        # Withdraw your decision
+        hanse approve cardiology/hospitals --withdraw
     """
     actions = {
         "--show" if save is None else "--save": show or save is not None,

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 import typer
 
 from federation.audit import events, verification
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.display import tables
 from hanse.edge.audit import audit_logs, audit_reports, audit_sources
 from hanse.edge.membership import edge_manifests
@@ -20,8 +20,8 @@ from hanse.session.errors import Refused
 
 app = groups.group(
     "audit",
-    "Show, verify and report what has left an edge and what its policy has decided.",
-    "hanse audit show",
+    "Show, verify and report on an edge's audit log.",
+    {"See what has left your edge": "hanse audit show"},
 )
 
 _TABLE_LINES = 50
@@ -30,46 +30,60 @@ _Place = Annotated[
     str,
     typer.Argument(
         metavar="[RUN|DIR|FILE]",
-        help="A simulation, a log's directory, or a file of lines (default: the edge of the kubeconfig).",
+        help="A simulation, a log directory, or a file of log lines (default: the kubeconfig's edge).",
     ),
 ]
-_Cluster = Annotated[str, typer.Option(metavar="NAME", help="One edge of a simulation (default: all).")]
+_Cluster = Annotated[
+    str, typer.Option(metavar="NAME", help="Include only this edge of a simulation (default: all).")
+]
 
 
 @app.command("show", connects=True)
+@help_pages.grouped({"Filters": "--cluster --training --event --since --tail --after"})
 def show(
     place: _Place = "",
     cluster: _Cluster = "",
-    training: Annotated[str, typer.Option(metavar="[NAMESPACE/]NAME", help="Only this training.")] = "",
+    training: Annotated[str, typer.Option(metavar="[NAMESPACE/]NAME", help="Show only this training.")] = "",
     kinds: Annotated[
         list[events.Kind] | None,
-        typer.Option("--event", case_sensitive=False, help="Only such events; can be repeated."),
+        typer.Option(
+            "--event",
+            case_sensitive=False,
+            help="Show only this kind of event. Can be repeated.",
+            metavar="KIND",
+        ),
     ] = None,
-    since: Annotated[float | None, times.option("Only lines newer than this, such as 24h.")] = None,
+    since: Annotated[float | None, times.option("Show only lines newer than this, such as 24h.")] = None,
     tail: Annotated[
         int | None,
         typer.Option(
             min=-1,
             max=10**9,
             metavar="N",
-            help=f"Only the last lines; -1 for all (default: {_TABLE_LINES} in a table).",
+            help=f"Show only the last N lines, or all with -1 (default: {_TABLE_LINES} in a table).",
         ),
     ] = None,
     after: Annotated[
-        int | None, typer.Option(min=0, max=2**53, metavar="LINE", help="Only the lines after this number.")
+        int | None,
+        typer.Option(min=0, max=2**53, metavar="LINE", help="Show only the lines after this line number."),
     ] = None,
     follow: Annotated[
-        bool, typer.Option("--follow", "-f", help="Also print new lines, until you interrupt it.")
+        bool, typer.Option("--follow", "-f", help="Stream new lines until you press Ctrl-C.")
     ] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show each message that left or was stopped, and each decision. It also works after `hanse leave`.
+    """Show each decision, and each message sent or stopped.
 
-    `-o json` prints the signed lines unchanged, in the format OCSF 1.9, for an archive or a security tool.
-    To continue after a restart, give `--after` the last `metadata.sequence` that the tool has stored.
+    This also works after `hanse leave`. `-o json` prints the signed lines unchanged, in OCSF 1.9 format, for
+    an archive or a security tool. To continue after a restart, pass the last `metadata.sequence` that the
+    tool stored to --after.
 
-    Examples: `hanse audit show --event Stopped --since 24h`, `hanse audit show hospitals --cluster zurich`
+    Examples:
+        # See what your gate stopped in the last day
+        hanse audit show --event Stopped --since 24h
+        # Read the log of a simulated edge
+        hanse audit show hospitals --cluster zurich
     """
     session = options.session()
     selection: dict[str, Any] = {"training": training, "kinds": kinds or (), "since_seconds": since}
@@ -105,24 +119,31 @@ def verify(
     head: Annotated[
         str,
         typer.Option(
-            metavar="LINE:DIGEST", help="A head that this command printed earlier; the log must contain it."
+            metavar="LINE:DIGEST",
+            help="A head that this command printed earlier, which the log must contain.",
         ),
     ] = "",
     after: Annotated[
         str,
         typer.Option(
-            metavar="LINE:DIGEST", help="The head of the previous piece of an archive; FILE must continue it."
+            metavar="LINE:DIGEST",
+            help="The head of the previous part of an archive, which FILE must continue.",
         ),
     ] = "",
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Check the audit log for changed, removed or truncated lines. The exit code is 1 if there are any.
+    """Check the log for changed, removed or truncated lines.
 
-    An edge publishes head and key in status.audit of its policies. Its administrator can replace them and the
-    log, so keep the printed head elsewhere.
+    The exit code is 1 if there are any. An edge publishes the log's head and key in status.audit of its
+    policies. Because the edge's administrator could replace both along with the log, keep the printed head
+    somewhere else.
 
-    Examples: `hanse audit verify --context zurich`, `hanse audit verify audit.jsonl --key key.pub`
+    Examples:
+        # Verify an edge's log
+        hanse audit verify --context zurich
+        # Verify an archived log
+        hanse audit verify audit.jsonl --key key.pub
     """
     session = options.session()
     earlier_head, previous_head = audit_logs.position_of(head), audit_logs.position_of(after, "--after")
@@ -146,16 +167,23 @@ def report(
         Path | None, typer.Option(metavar="FILE", help="The edge's public key, as for `hanse audit verify`.")
     ] = None,
     after: Annotated[
-        str, typer.Option(metavar="LINE:DIGEST", help="For a piece of an archive: the head before it.")
+        str,
+        typer.Option(
+            metavar="LINE:DIGEST", help="The head of the previous part, if FILE is part of an archive."
+        ),
     ] = "",
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Write an HTML report on who used which data, why, under which rule and approval, and how much left.
+    """Write an HTML report on how your data was used.
 
-    It also verifies the log. If that finds damage, the report says so, and the exit code is 1.
+    The report shows who used which data, for what purpose, under which rule and approval, and how much left
+    the edge. The command also verifies the log. If the log is damaged, the report says so and the exit code
+    is 1.
 
-    Example: `hanse audit report --since 90d --to first-quarter.html`
+    Examples:
+        # Report on the last quarter
+        hanse audit report --since 90d --to first-quarter.html
     """
     session = options.session()
     previous_head = audit_logs.position_of(after, "--after")

@@ -13,7 +13,10 @@ from hanse.edge.keys import gate_keys, gates, known_keys
 from hanse.edge.membership import edge_manifests
 
 app = groups.group(
-    "gate", "Manage the keys of your edge's gate, through which all replies leave.", "hanse gate key"
+    "gate",
+    "Manage the keys of your edge's gate.\n\nThe gate is the proxy through which all replies leave your "
+    "edge.",
+    {"Print your gate's key for the other owners": "hanse gate key"},
 )
 
 
@@ -21,13 +24,17 @@ app = groups.group(
 def key(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE, form: output.Form = output.Output.TEXT
 ) -> None:
-    """Print the fingerprint of your gate's key, for secure aggregation and attestation.
+    """Print the fingerprint of your gate's key.
 
-    Run it with the edge's kubeconfig or on its machine. Give the output to the other owners, but not through
-    the hub or its administrator. They store it with `hanse gate trust`. The key lasts as long as the gate's
-    volume, or until `hanse gate replace-keys`.
+    Secure aggregation and attestation need this key. Run the command with the edge's kubeconfig or on a
+    standalone edge, and send the output to the other owners, but not through the hub or its administrator.
+    They store it with `hanse gate trust`.
 
-    Example: `hanse gate key`
+    The key lasts as long as the gate's volume, or until you run `hanse gate replace-keys`.
+
+    Examples:
+        # Print the fingerprint
+        hanse gate key
     """
     session = options.session()
     fingerprint = gates.key(session, namespace)
@@ -40,12 +47,15 @@ def trust(
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Store the keys of other owners' gates, among which secure aggregation hides your updates.
+    """Store the keys of other owners' gates.
 
-    Take each key from its owner, and not from the hub or its administrator. The keys are in the ConfigMap
-    hanse-known-members, and count for all your rules.
+    Secure aggregation hides your updates among these gates, so get each key from its owner, and not from the
+    hub or its administrator. The keys are stored in the hanse-known-members ConfigMap, and apply to all of
+    your rules.
 
-    Example: `hanse gate trust budapest=sha256:… cleveland=sha256:…`
+    Examples:
+        # Trust two other edges
+        hanse gate trust budapest=sha256:KEY cleveland=sha256:KEY
     """
     keys = known_keys.add(options.session(), namespace, entries)
     output.result(form, f"your gate knows {', '.join(sorted(keys))}", {"knownMembers": keys})
@@ -54,18 +64,20 @@ def trust(
 @app.command("replace-keys", connects=True)
 def replace_keys(
     only: Annotated[
-        gate_keys.Purpose | None, typer.Option(help="Replace only this key (default: both).")
+        gate_keys.Purpose | None, typer.Option(help="Replace only this key (default: both).", metavar="KEY")
     ] = None,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Replace your gate's keys for the audit log and for secure aggregation, for example after a leak.
+    """Replace your gate's keys, for example after a leak.
 
-    The audit log continues, and both its old and its new key verify all of it. The other owners have to list
-    the other new key before your next training with secure aggregation or attestation. Budgets and state
-    stay.
+    The gate has one key for the audit log and one for secure aggregation. The audit log continues, and both
+    its old and its new key verify all of it. The other owners must store the new key for secure aggregation
+    before your next training that uses it or attestation. Budgets and state are kept.
 
-    Example: `hanse gate replace-keys --only audit`
+    Examples:
+        # Replace only the audit log's key
+        hanse gate replace-keys --only audit
     """
     replaced = gate_keys.replace(options.session(), namespace, [only] if only else list(gate_keys.Purpose))
     lines = []
@@ -87,28 +99,31 @@ def evidence(
         typer.Argument(
             metavar="FILE|DIR",
             exists=True,
-            help="Reports (.bin, or .json of /aa/evidence), beside their chips' certificates (.der, .pem).",
+            help="The reports (.bin, or .json from /aa/evidence), next to their chips' certificates (.der or "
+            ".pem).",
         ),
     ],
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Verify AMD SEV-SNP reports as your gate does, and print their values for your list.
+    """Verify AMD SEV-SNP reports, as your gate does.
 
-    The list is the ConfigMap hanse-aggregators, with three entries. Lines or semicolons separate values. A
-    gate that refuses an aggregator also names its values, in `hanse audit show`. Check them first:
+    This prints each report's values for the hanse-aggregators ConfigMap, and exits with 1 if a report is
+    refused. A gate that refuses an aggregator also shows its values in `hanse audit show`. Separate values
+    with newlines or semicolons, and check each entry before you trust it:
 
-    measurements: compute them with sev-snp-measure from the guest's firmware, kernel, parameters and number
-    of CPUs. Accept only a Kata guest whose default policy (AGENT_POLICY_FILE) denies all requests. Otherwise
-    a host can state the hash of Hanse's policy, and start the guest without it.
+    measurements: Compute them with sev-snp-measure from the guest's firmware, kernel, parameters and number
+    of CPUs. Accept only a Kata guest whose default policy (AGENT_POLICY_FILE) denies all requests, because a
+    host could otherwise claim the hash of Hanse's policy and start the guest without it.
 
-    images: digests of aggregators' images that you trust, such as those of a signed version of Hanse.
+    images: List the digests of the aggregator images that you trust, such as those of a signed version of
+    Hanse.
 
-    minimumTcb: for each CPU family, the oldest firmware that AMD's security bulletins call safe.
+    minimumTcb: For each CPU family, list the oldest firmware that AMD's security bulletins consider safe.
     Hanse does not read AMD's revocation lists.
 
-    The exit code is 1 if a report is refused.
-
-    Example: `hanse gate evidence reports`
+    Examples:
+        # Verify the reports in a directory
+        hanse gate evidence reports
     """
     results = gates.verify_reports(place)
     lines = []

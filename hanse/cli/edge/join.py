@@ -11,7 +11,7 @@ from typing import Annotated, TypeVar
 import typer
 
 from federation.wire import proxies
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.edge import machines
 from hanse.edge.membership import bandwidth_limits, edge_manifests, joining
 from hanse.session.errors import Refused
@@ -20,10 +20,21 @@ from hanse.session.session import Session
 _Plan = TypeVar("_Plan")
 
 
+@help_pages.grouped(
+    {
+        "Invitation": "--token --ca-hash --name --label --replace-hub",
+        "Installing": "--apply --namespace --timeout --skip-checks --only-setup --only-invitation",
+        "Standalone edges": "--machine --foreground",
+        "Images and storage": "--registry --image-tag --pull-secret --client-state --storage-class",
+        "Network": "--proxy --upload-limit --download-limit",
+    }
+)
 def join(
     hub: Annotated[
         str,
-        typer.Argument(metavar="HUB", help="The hub's address as HOST:PORT, or the long token of a machine."),
+        typer.Argument(
+            metavar="HUB", help="The hub's address as HOST:PORT, or the long token for a standalone edge."
+        ),
     ] = "",
     token: Annotated[
         str,
@@ -43,26 +54,26 @@ def join(
         typer.Option(
             "--label",
             metavar="KEY=VALUE",
-            help="A label by which trainings can select this edge; can be repeated.",
+            help="A label by which trainings can select this edge. Can be repeated.",
         ),
     ] = None,
     machine: Annotated[
-        bool, typer.Option("--machine", help="Join this Linux machine, without Kubernetes, as a service.")
+        bool, typer.Option("--machine", help="Join this Linux host as a standalone edge, without Kubernetes.")
     ] = False,
     foreground: Annotated[
         bool,
         typer.Option(
             "--foreground",
-            help="With --machine: install no service, and run the agent until Ctrl-C. Needs no root. Its "
-            "files are in HANSE_MACHINE (default: ~/.local/state/hanse/machine).",
+            help="Run the agent until Ctrl-C instead of installing a service, which needs no root. Its files "
+            "go to HANSE_MACHINE (default: ~/.local/state/hanse/machine).",
         ),
     ] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     registry: Annotated[
         str | None,
         typer.Option(
-            metavar="PLACE",
-            help="The registry with the images, such as localhost/hanse (default: that of this version).",
+            metavar="HOST/PATH",
+            help="The images' registry, such as localhost/hanse (default: that of this version).",
         ),
     ] = None,
     image_tag: Annotated[
@@ -75,23 +86,24 @@ def join(
     client_state: Annotated[
         edge_manifests.ClientState | None,
         typer.Option(
-            help="Where clients save their app's state and finished work: claim, a PersistentVolumeClaim "
-            "for each training, or pod, where it is lost with the pod. With pod, the audit log is lost with "
-            "the agent's pod (default: claim)."
+            help="Where clients save their state: claim (a PVC per training) or pod (default: claim). With "
+            "pod, the state and the audit log are lost with their pods.",
+            metavar="WHERE",
         ),
     ] = None,
     storage_class: Annotated[
         str,
         typer.Option(
             metavar="CLASS",
-            help="The StorageClass of these PVCs and the audit log's (default: the cluster's).",
+            help="The StorageClass for those PVCs and the audit log (default: the cluster's).",
         ),
     ] = "",
     proxy: Annotated[
         str,
         typer.Option(
             metavar="URL",
-            help="The HTTP proxy to the hub: http://HOST:PORT, or http://USER:PASSWORD@HOST:PORT.",
+            help="The HTTP proxy for reaching the hub, as http://HOST:PORT or "
+            "http://USER:PASSWORD@HOST:PORT.",
         ),
     ] = "",
     upload_limit: Annotated[
@@ -114,22 +126,23 @@ def join(
         str,
         typer.Option(
             metavar="SECRET",
-            help="The Secret of this namespace with the credentials of the images' registry.",
+            help="A Secret in the agent's namespace with the registry's credentials.",
         ),
     ] = "",
     only_invitation: Annotated[
         bool,
         typer.Option(
             "--only-invitation",
-            help="Print only what manifests/edge/base lacks: a ConfigMap, a Secret and a NetworkPolicy.",
+            help="Print only what manifests/edge/base does not have: a ConfigMap, a Secret and a "
+            "NetworkPolicy.",
         ),
     ] = False,
     only_setup: Annotated[
         bool,
         typer.Option(
             "--only-setup",
-            help="Print only what must exist before the agent and stays after it: the namespace, the CRDs "
-            "and their ClusterRoles. Needs no token.",
+            help="Print only the namespace, the CRDs and their ClusterRoles, which outlive the agent. This "
+            "needs no token.",
         ),
     ] = False,
     apply: Annotated[
@@ -139,32 +152,38 @@ def join(
         bool,
         typer.Option(
             "--skip-checks",
-            help="With --apply: apply without checking the token, or whether the agent's pod could run here.",
+            help="Apply without checking the token, or whether the agent's pod can run here.",
         ),
     ] = False,
     replace_hub: Annotated[
         bool,
-        typer.Option("--replace-hub", help="Take this edge out of another federation without asking."),
+        typer.Option("--replace-hub", help="Leave another federation without asking."),
     ] = False,
     timeout: Annotated[
-        float, times.option("With --apply: how long to wait, such as 90s or 10m (default: 5m).")
+        float, times.option("How long to wait for the agent, such as 90s or 10m (default: 5m).")
     ] = 300.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Join a federation by applying the agent's manifests, or print those manifests.
+    """Join a federation as an edge, or upgrade the agent.
 
-    The hub gets no credentials for this cluster, and nothing runs here until an EdgePolicy allows it. The
-    output does not contain the namespace and the CRDs, so that `kubectl delete -f` with it deletes none of
-    your data; --only-setup prints those.
+    The hub gets no credentials for your cluster, and nothing runs there until an EdgePolicy allows it.
 
-    On an edge that has joined, `hanse join --apply` upgrades the agent. It needs no token and keeps all
-    settings that you do not give. With --ca-hash, it confirms the hub's new CA.
+    Without --apply, this prints the agent's manifests. They omit the namespace and the CRDs, so that `kubectl
+    delete -f` deletes none of your data. Use --only-setup to print those.
 
-    With --machine, it lists what it will create, installs the agent on this machine, and waits. Clients run
-    in sandboxes. Run it again to upgrade.
+    On an edge that has already joined, `hanse join --apply` upgrades the agent without a token, and keeps
+    every setting that you do not pass. With --ca-hash, it confirms the hub's new CA.
 
-    Examples: `hanse join hub.example.org:443 --token hanse_… --ca-hash sha256:… --name zurich --apply`,
-    `hanse join --machine hanse_…`
+    With --machine, the command lists what it will create, and installs the agent as a service that runs
+    clients in sandboxes. Run it again to upgrade.
+
+    Examples:
+        # Join with the values from `hanse token create`
+        hanse join hub.example.org:443 --token TOKEN --ca-hash sha256:HASH --name zurich --apply
+        # Join a Linux host without Kubernetes
+        sudo hanse join --machine TOKEN
+        # Upgrade the agent
+        hanse join --apply
     """
     session = options.session()
     limits = bandwidth_limits.check(upload_limit, download_limit)

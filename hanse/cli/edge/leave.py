@@ -18,23 +18,29 @@ def leave(
         bool,
         typer.Option(
             "--purge",
-            help="Also delete the EdgeDatasets and EdgePolicies, the copies of datasets from buckets, and "
-            "the CRDs and ClusterRoles if no other namespace uses them. The namespace stays.",
+            help="Also delete the EdgeDatasets, the EdgePolicies and the copies of buckets, as well as the "
+            "CRDs and ClusterRoles if no other namespace uses them.",
         ),
     ] = False,
-    yes: Annotated[bool, typer.Option("--yes", help="With --purge: delete without asking.")] = False,
+    yes: Annotated[bool, typer.Option("-y", "--yes", help="Purge without asking.")] = False,
     timeout: Annotated[
-        float, times.option("How long to wait for the pods to end, such as 90s or 10m (default: 2m).")
+        float, times.option("How long to wait for the pods to stop, such as 90s or 10m (default: 2m).")
     ] = 120.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Leave the federation: notify the hub, stop the agent and its clients, and delete their credentials.
+    """Leave the federation.
 
-    Datasets and policies stay. --purge deletes them too, after it has listed them and asked. The namespace,
-    your own PVCs and the PVC with the audit log always stay. On a machine, it removes the service;
-    the audit log, the budgets and your data always stay.
+    This notifies the hub, stops the agent and its clients, and deletes their credentials. Datasets and
+    policies are kept unless you add --purge, which lists them and asks first. The namespace, your own PVCs
+    and the audit log's PVC are always kept.
 
-    Example: `hanse leave`
+    On a standalone edge, it removes the service, and always keeps the audit log, the budgets and your data.
+
+    Examples:
+        # Leave, and keep your datasets and policies
+        hanse leave
+        # Remove those too, without a prompt
+        hanse leave --purge -y
     """
     session = options.session()
     if (machine := machines.find(session)) is not None:

@@ -19,14 +19,14 @@ from hanse.session.errors import Refused
 
 app = groups.group(
     "policy",
-    "Test your edge's policy against a training, or stop a training.",
-    "hanse policy test -f training.yaml",
+    "Test your edge's policy, or stop a training there.",
+    {"See whether your policy allows a training": "hanse policy test -f training.yaml"},
 )
 
 
 @app.callback()
 def commands() -> None:
-    """Test your edge's policy against a training, or stop a training."""
+    """Test your edge's policy, or stop a training there."""
 
 
 @app.command("test", connects=True)
@@ -40,28 +40,35 @@ def try_training(
         typer.Option(
             "--policy",
             metavar="FILE|DIR",
-            help="Manifests of policies, datasets and keys; can be repeated (default: those on the edge).",
+            help="Manifests of policies, datasets and keys (default: those on the edge). Can be repeated.",
         ),
     ] = None,
-    hub: Annotated[str, typer.Option(metavar="NAME", help="The hub's name, if a rule names hubs.")] = "",
+    hub: Annotated[str, typer.Option(metavar="NAME", help="The hub's name, if a rule depends on it.")] = "",
     examples: Annotated[
         int | None,
-        typer.Option(min=0, metavar="N", help="The dataset's examples (default: as it declares)."),
+        typer.Option(
+            min=0, metavar="N", help="The dataset's number of examples (default: the declared one)."
+        ),
     ] = None,
     licences: Annotated[
         bool,
-        typer.Option("--licences", help="Download the app's wheels from your index, to show their licences."),
+        typer.Option("--licences", help="Download the app's wheels from your index to show their licenses."),
     ] = False,
     settings: options.Settings = None,
     signature_paths: options.Signatures = None,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show whether a training may run on an edge now, and what it could send. No code of the app runs.
+    """Show whether a training may run, and what it could send.
 
-    The exit code is 1 if it would be refused. If it would wait, this shows what could leave later.
+    None of the app's code runs. The exit code is 1 if the edge would refuse the training now. If the training
+    would have to wait, the output shows what could leave later.
 
-    Example: `hanse policy test -f simulations/hospitals --policy simulations/hospitals/edges/zurich`
+    Examples:
+        # Test a training against the policy on your edge
+        hanse policy test -f training.yaml
+        # Test it against manifests, without a cluster
+        hanse policy test -f simulations/hospitals --policy simulations/hospitals/edges/zurich
     """
     session = options.session()
     document = policy_trials.run(
@@ -84,18 +91,30 @@ def try_training(
 def stop_training(
     training: Annotated[str, typer.Argument(metavar="[NAMESPACE/NAME]", help="The training.")] = "",
     everything: Annotated[
-        bool, typer.Option("--all", help="Halt all clients and model servers. Trainings wait meanwhile.")
+        bool,
+        typer.Option(
+            "--all", help="Halt all clients and model servers. Trainings wait until you lift the halt."
+        ),
     ] = False,
-    undo: Annotated[bool, typer.Option("--undo", help="Let your other rules decide again.")] = False,
+    undo: Annotated[
+        bool, typer.Option("--undo", help="Lift the stop, so that your other rules apply again.")
+    ] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Stop one training at your edge, or halt everything there. Clients exit within seconds.
+    """Stop one training at your edge, or halt everything there.
 
-    The command adds an EdgePolicy that denies this name, also for a later app and for its model's service.
-    With --all, it returns when no client runs.
+    This adds an EdgePolicy that denies the training by name, which also covers later versions of its app and
+    services for its model. Clients exit within seconds. With --all, the command returns once no client is
+    running.
 
-    Example: `hanse policy stop cardiology/hospitals`
+    Examples:
+        # Stop one training
+        hanse policy stop cardiology/hospitals
+        # Halt everything
+        hanse policy stop --all
+        # Lift the halt
+        hanse policy stop --all --undo
     """
     if everything == bool(training):
         raise Refused("specify one training as NAMESPACE/NAME, or pass --all")

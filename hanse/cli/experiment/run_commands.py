@@ -10,16 +10,18 @@ from typing import Annotated
 import typer
 
 from federation.models.runs import Record
-from hanse.cli.common import groups, note_options, options, output, times
+from hanse.cli.common import groups, listings, note_options, options, output, times
 from hanse.cli.model import models
 from hanse.display import noise_intervals, tables
-from hanse.hub import histories
+from hanse.hub import histories, trainings
 from hanse.results import rankings, records, run_finder, selection
 
 _NARROW_SETTINGS = 5
 _NARROW_METRICS = 4
 
-app = groups.group("runs", "List, compare, name and tag runs.", "hanse runs list --sort accuracy")
+app = groups.group(
+    "runs", "List, compare, name and tag runs.", {"Rank your simulations": "hanse runs list --sort accuracy"}
+)
 
 
 @app.command("list", connects=True)
@@ -28,12 +30,13 @@ def show(
         list[str] | None,
         typer.Option(
             metavar="CONDITION",
-            help="Compare a metric, a setting or another column with =, !=, <, <=, >, >= or ~ (contains); "
-            "can be repeated.",
+            help="Filter by a metric, a setting or another column, using =, !=, <, <=, >, >= or ~ "
+            "(contains). Can be repeated.",
         ),
     ] = None,
     tags: Annotated[
-        list[str] | None, typer.Option("--tag", help="Only runs with this tag; can be repeated.")
+        list[str] | None,
+        typer.Option("--tag", help="List only runs with this tag. Can be repeated.", metavar="TAG"),
     ] = None,
     sort: Annotated[
         str,
@@ -44,13 +47,20 @@ def show(
     ] = "",
     reverse: Annotated[bool, typer.Option("--reverse", help="Reverse the order.")] = False,
     namespace: Annotated[
-        str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="List this namespace of the hub.")
+        str,
+        typer.Option(
+            "-n", "--namespace", metavar="NAMESPACE", help="List the trainings in this namespace of the hub."
+        ),
     ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """List simulations, or a hub's trainings, with their metrics and the settings that differ.
+    """List runs with their metrics and the settings that differ.
 
-    Example: `hanse runs list --where 'learning-rate<0.5' --sort auc`
+    This lists simulations, or the trainings on a hub if you pass -n, --context or --kubeconfig.
+
+    Examples:
+        # Rank the runs that have a low learning rate
+        hanse runs list --where 'learning-rate<0.5' --sort auc
     """
     session = options.session()
     if namespace or session.names_cluster:
@@ -64,6 +74,47 @@ def show(
     if not reverse:
         selection.note_direction(session, all_runs, sort, "add --reverse")
     named = selection.named_columns(all_runs, where or (), sort)
+    _print(matching, named, form, f"none of {len(all_runs)} runs matches" if all_runs else if_empty)
+
+
+@app.command("get", connects=True)
+def get(
+    names: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[RUN...]", help=f"{options.SIMULATION_OR_TRAINING} (default: all)."),
+    ] = None,
+    namespace: options.Namespace = "",
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Show one or more runs, or list all.
+
+    Examples:
+        # Print a named run as JSON
+        hanse runs get baseline -o json
+    """
+    if not names:
+        show(namespace=namespace, form=form)
+        return
+    session = options.session()
+    sources = dict.fromkeys(
+        run_finder.find(session, name, namespace, in_context=session.names_cluster) for name in names
+    )
+    chosen = [
+        Record(session.run(trainings.get, source))
+        if isinstance(source, str)
+        else records.of_directory(source)
+        for source in sources
+    ]
+    _print(chosen, (), form, "", names)
+
+
+def _print(
+    matching: Sequence[Record],
+    named: Sequence[str],
+    form: output.Output,
+    if_empty: str,
+    wanted: Sequence[str] = (),
+) -> None:
     columns = [] if form.is_document else _columns(matching, named, is_wide=form is output.Output.WIDE)
     now = dt.datetime.now(dt.UTC)
     rows = [
@@ -76,7 +127,7 @@ def show(
         for record in matching
     ]
     documents = [record.document() for record in matching]
-    output.listing(form, documents, rows, f"none of {len(all_runs)} runs matches" if all_runs else if_empty)
+    listings.show(form, documents, rows, if_empty, wanted=wanted, name_field="run")
 
 
 def _columns(matching: Sequence[Record], named: Sequence[str], *, is_wide: bool) -> list[str]:
@@ -100,8 +151,12 @@ def _columns(matching: Sequence[Record], named: Sequence[str], *, is_wide: bool)
 app.command(
     "compare",
     connects=True,
-    help="Show all metrics of runs side by side, and the settings that differ.\n\n"
-    "Example: `hanse runs compare baseline faster`",
+    help="""Compare the metrics and settings of runs side by side.
+
+    Examples:
+        # Compare two runs by their names
+        hanse runs compare baseline faster
+    """,
 )(models.compare)
 
 
@@ -111,12 +166,16 @@ def edit(
     name: note_options.Name = None,
     note: note_options.Note = None,
     tags: note_options.Tags = None,
-    untag: Annotated[list[str] | None, typer.Option(help="Remove this tag; can be repeated.")] = None,
+    untag: Annotated[
+        list[str] | None, typer.Option(help="Remove a tag. Can be repeated.", metavar="TAG")
+    ] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Change the name, the note or the tags of a simulation, and show them.
+    """Change the name, note or tags of a simulation.
 
-    Example: `hanse runs edit hospitals --name baseline --tag paper`
+    Examples:
+        # Name and tag the latest simulation of hospitals
+        hanse runs edit hospitals --name baseline --tag paper
     """
     session = options.session()
     notes = run_finder.with_notes_changed(

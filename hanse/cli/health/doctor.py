@@ -25,30 +25,39 @@ def doctor(
     namespace: Annotated[
         str,
         typer.Option(
-            "-n", "--namespace", metavar="NAMESPACE", help="Where it runs (default: hanse-system or hanse)."
+            "-n",
+            "--namespace",
+            metavar="NAMESPACE",
+            help="The namespace of the hub or edge (default: hanse-system or hanse).",
         ),
     ] = "",
     hub: Annotated[
         str, typer.Option(metavar="HOST:PORT", help="The hub's address for edges (default: its Service's).")
     ] = "",
     timeout: Annotated[
-        float | None, times.option("How long a pod may take to start or answer (default: 2m).")
+        float | None, times.option("How long a pod may take to start or respond (default: 2m).")
     ] = None,
     strict: Annotated[
-        bool, typer.Option("--strict", help="Let a cluster's warnings and skipped checks fail too.")
+        bool, typer.Option("--strict", help="On a cluster, treat warnings and skipped checks as failures.")
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Check this machine, a hub or an edge for problems, and suggest a fix for each.
+    """Check this machine, a hub or an edge for problems.
 
-    Without options, it checks whether simulations and clusters can run here, and changes nothing. Exit code 1
-    if `hanse simulate` cannot run. If this machine has joined a federation, it checks that edge instead.
+    Without options, this checks whether simulations and clusters can run on this machine, and changes
+    nothing. The exit code is 1 if `hanse simulate` cannot run. On a standalone edge, it checks that edge
+    instead.
 
-    With `--context`, `--kubeconfig` or `--cluster`, it checks that hub or edge. One short-lived pod tries the
-    image of trainings and the NetworkPolicies, and two more try a temporary PVC of 1 GiB, which SELinux may
-    keep them from sharing. A check that you may not make is skipped. Exit code 1 if a check fails.
+    With --context, --kubeconfig or --cluster, it checks that hub or edge, and exits with 1 if a check fails.
+    One short-lived pod tests the training image and the NetworkPolicies, and two more test whether they can
+    share a temporary 1 GiB PVC, which SELinux may prevent. Checks that you have no permission for are
+    skipped.
 
-    Examples: `hanse doctor`, `hanse doctor --context hub`
+    Examples:
+        # Check this machine
+        hanse doctor
+        # Check a hub
+        hanse doctor --context hub
     """
     session = options.session()
     means_cluster = cluster or namespace or hub or session.names_cluster

@@ -34,17 +34,23 @@ def support_bundle(
         typer.Option(metavar="FILE", help="The file to write (default: hanse-support-TIME.tar.gz)."),
     ] = None,
     app_logs: Annotated[
-        bool, typer.Option("--app-logs", help="At an edge, add the logs of apps. They can hold rows.")
+        bool,
+        typer.Option("--app-logs", help="At an edge, include the apps' logs, which may contain raw records."),
     ] = False,
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Collect the versions, objects, Events and logs of a hub, a training or an edge into one file.
+    """Collect diagnostics for a bug report into one file.
 
-    It has no Secret, and Hanse removes the keys and tokens that it recognises elsewhere. Nothing is sent. If
-    this machine has joined a federation, the file is about that edge.
+    The file contains the versions, objects, Events and logs of a hub, a training or an edge. It contains no
+    Secrets, and Hanse removes the keys and tokens that it recognizes elsewhere. Nothing is sent anywhere. On
+    a standalone edge, the file describes that edge.
 
-    Examples: `hanse support-bundle --context hub`, `hanse support-bundle cardiology/hospitals`
+    Examples:
+        # Collect the diagnostics of a hub
+        hanse support-bundle --context hub
+        # Collect those of one training
+        hanse support-bundle cardiology/hospitals
     """
     session = options.session()
     path = to or Path(f"hanse-support-{dt.datetime.now(dt.UTC):%Y%m%d-%H%M%S}.tar.gz")

@@ -19,7 +19,7 @@ from hanse.hub import ca_changes, ca_state
 from hanse.session.errors import Refused
 
 app = groups.group(
-    "ca", "Show, rotate and replace the federation's certificate authority.", "hanse ca status"
+    "ca", "Show, rotate or replace the certificate authority.", {"See when the CA expires": "hanse ca status"}
 )
 
 Timeout = Annotated[float, times.option("How long to wait for the hub, such as 90s or 10m (default: 2m).")]
@@ -52,9 +52,13 @@ If the key has not leaked, use `hanse ca rotate`, which disconnects nobody."""
 def status(
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE, form: output.Form = output.Output.TEXT
 ) -> None:
-    """Show the CA, the progress of its rotation, and the clusters that are behind.
+    """Show the CA, and the progress of its rotation.
 
-    Example: `hanse ca status`
+    The output also lists the clusters that have not switched to the new CA yet.
+
+    Examples:
+        # Check on a rotation
+        hanse ca status
     """
     _show(options.session().run(ca_state.status, namespace), form)
 
@@ -65,30 +69,37 @@ def rotate(
     timeout: Timeout = 120.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Start rotating to a new CA. Trainings continue, and owners do not need to act.
+    """Rotate to a new CA without interrupting trainings.
 
-    The hub publishes the new CA beside the old one, signs with it, and retires the old one when all have
-    followed. It does the same by itself after two thirds of the CA's life. The command returns when the
-    rotation has begun. If the key has leaked, use `hanse ca replace`.
+    The hub publishes the new CA alongside the old one, starts signing with it, and retires the old one once
+    everything has switched, so owners do not need to act. The hub does the same automatically after two
+    thirds of the CA's lifetime.
 
-    Example: `hanse ca rotate`
+    The command returns once the rotation has begun. If the key has leaked, use `hanse ca replace` instead.
+
+    Examples:
+        # Start a rotation
+        hanse ca rotate
     """
     _show(options.session().run(ca_changes.rotate, namespace, timeout=timeout), form)
 
 
 @app.command("replace", connects=True)
 def replace(
-    yes: Annotated[bool, typer.Option("-y", "--yes", help="Do not ask.")] = False,
+    yes: Annotated[bool, typer.Option("-y", "--yes", help="Replace it without asking.")] = False,
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     timeout: Timeout = 120.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Replace a CA whose key has leaked or is lost. Each owner then confirms the new one with one command.
+    """Replace a CA whose key has leaked or is lost.
 
-    The hub refuses all that the old key has signed, restarts its aggregators, and deletes all join tokens.
-    Clusters keep their names, state, budgets and audit logs, and need no token.
+    The hub rejects everything that the old key signed, restarts its aggregators, and deletes all join tokens.
+    Each owner then confirms the new CA with one command. Clusters keep their names, state, budgets and audit
+    logs, and need no new token.
 
-    Example: `hanse ca replace`
+    Examples:
+        # Replace the CA after a leak
+        hanse ca replace
     """
     session = options.session()
     if not yes:

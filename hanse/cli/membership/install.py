@@ -9,30 +9,41 @@ from typing import Annotated
 import typer
 
 from federation.system.version import VERSION
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.hub import hub_manifests, installing, pull_secrets
 from hanse.session.errors import Refused
 
 
+@help_pages.grouped(
+    {
+        "Images": "--registry --image-tag --registry-user --pull-secret",
+        "Network": "--node-port --address --service-annotation --trust-domain",
+    }
+)
 def install(
     registry: Annotated[
-        str, typer.Option(metavar="HOST/PATH", help="Where `make images` has pushed the images.")
+        str, typer.Option(metavar="HOST/PATH", help="The registry to which `make images` pushed the images.")
     ] = "",
     image_tag: Annotated[
         str,
         typer.Option(
-            metavar="TAG", help="The images' tag (default: what `make images` has pushed from this clone)."
+            metavar="TAG",
+            help="The images' tag (default: the one that `make images` pushed from this clone).",
         ),
     ] = "",
     registry_user: Annotated[
         str,
         typer.Option(
             metavar="USER",
-            help="The registry needs a login. Hanse asks for its password, or reads it from a pipe.",
+            help="Log in to the registry as this user. Hanse prompts for the password, or reads it from a "
+            "pipe.",
         ),
     ] = "",
     pull_secret: Annotated[
-        str, typer.Option(metavar="SECRET", help="The Secret in hanse-system with the registry's login.")
+        str,
+        typer.Option(
+            metavar="SECRET", help="An existing Secret in hanse-system with the registry's credentials."
+        ),
     ] = "",
     node_port: Annotated[
         int | None,
@@ -40,32 +51,39 @@ def install(
             metavar="PORT",
             min=0,
             max=65_535,
-            help="Edges connect to this port of any node, such as 30443; 0 asks for a load balancer "
+            help="Expose the hub on this port of every node, such as 30443. Pass 0 for a load balancer "
             "(default: a load balancer).",
         ),
     ] = None,
     address: Annotated[
         str,
-        typer.Option(metavar="HOST", help="Where edges reach that node port (default: a node's address)."),
+        typer.Option(
+            metavar="HOST", help="The host at which edges reach that node port (default: a node's address)."
+        ),
     ] = "",
     service_annotation: Annotated[
         list[str] | None,
-        typer.Option(metavar="KEY=VALUE", help="An annotation for the load balancer; can be repeated."),
+        typer.Option(metavar="KEY=VALUE", help="An annotation for the load balancer. Can be repeated."),
     ] = None,
     trust_domain: Annotated[
         str,
         typer.Option(
-            metavar="NAME", help="For a new hub: the domain of its certificates (default: hanse.local)."
+            metavar="NAME", help="The trust domain of a new hub's certificates (default: hanse.local)."
         ),
     ] = "",
     timeout: Annotated[float, times.option("How long to wait, such as 90s or 10m (default: 10m).")] = 600.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Install a hub, or upgrade it to this version. Requires cluster administrator rights.
+    """Install a hub, or upgrade it to this version.
 
-    The hub keeps each option and its settings. So an upgrade needs no option.
+    This requires cluster administrator rights. The hub remembers these options and its settings, so an
+    upgrade needs no options.
 
-    Example: `hanse install --registry registry.example.org/hanse --node-port 30443`
+    Examples:
+        # Install a hub that edges reach through a node port
+        hanse install --registry registry.example.org/hanse --node-port 30443
+        # Upgrade a hub
+        hanse install --context hub
     """
     hub_options = hub_manifests.Options(
         registry.lower().rstrip("/"),

@@ -10,16 +10,19 @@ import typer
 from coordinator.operator.enrollment import tokens
 from federation.api.text import durations
 from hanse.api_server import kube_api
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, listings, options, output, times
 from hanse.display import tables
-from hanse.hub import invitations
+from hanse.hub import invitations, selectors
 from hanse.session.errors import Refused
 
 app = groups.group(
-    "token",
-    "Create, list and revoke the tokens with which edges join.",
-    "hanse token create --cluster zurich",
+    "token", "Create, list and revoke join tokens.", {"Invite an edge": "hanse token create --cluster zurich"}
 )
+
+Selector = Annotated[
+    str,
+    typer.Option("-l", "--selector", metavar="LABELS", help="Filter by the labels of the tokens' Secrets."),
+]
 
 
 @app.command("create", connects=True)
@@ -29,18 +32,16 @@ def create(
         typer.Option(
             "--cluster",
             metavar="NAME",
-            help="The only cluster name for which the token is valid (default: any). Repeat it for several "
-            "tokens; -o json then prints a line for each.",
+            help="Restrict the token to this cluster name (default: any). Repeat it to create several "
+            "tokens, which -o json prints one per line.",
         ),
     ] = None,
     expires: Annotated[
-        str, typer.Option(metavar="SPAN", help="How long the token is valid, such as 30m, 24h, 7d.")
+        str, typer.Option(metavar="DURATION", help="How long the token is valid, such as 30m, 24h or 7d.")
     ] = "24h",
     approve: Annotated[
         bool,
-        typer.Option(
-            "--approve", help="Approve the cluster when it joins, without `hanse clusters approve`."
-        ),
+        typer.Option("--approve", help="Approve the cluster automatically when it joins."),
     ] = False,
     hub: Annotated[
         str,
@@ -50,14 +51,21 @@ def create(
         ),
     ] = "",
     machine: Annotated[
-        bool, typer.Option("--machine", help="Print the command for a Linux machine without Kubernetes.")
+        bool,
+        typer.Option(
+            "--machine", help="Print the command for a standalone edge, a Linux host without Kubernetes."
+        ),
     ] = False,
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Create a single-use token, and print the command that an edge runs to join.
+    """Create a single-use token, and print the join command.
 
-    Example: `hanse token create --cluster zurich --approve --hub hub.example.org:443`
+    Examples:
+        # Invite an edge
+        hanse token create --cluster zurich
+        # Invite one that needs no further approval, at a public address
+        hanse token create --cluster zurich --approve --hub hub.example.org:443
     """
     session = options.session()
     try:
@@ -80,19 +88,51 @@ def create(
 
 @app.command("list", connects=True)
 def show(
-    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE, form: output.Form = output.Output.TEXT
+    labels: Selector = "",
+    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
+    form: listings.Form = listings.Output.TEXT,
 ) -> None:
-    """List the tokens, without their secrets.
+    """List the join tokens, without their secrets.
 
-    Example: `hanse token list`
+    Examples:
+        # See which tokens have been used
+        hanse token list
     """
-    session = options.session()
-    now = datetime.now(UTC)
-    records = session.run(invitations.listed, namespace)
+    get(None, labels, namespace, form)
+
+
+@app.command("get", connects=True)
+def get(
+    token_ids: Annotated[
+        list[str] | None, typer.Argument(metavar="[ID...]", help="The tokens' IDs (default: all).")
+    ] = None,
+    labels: Selector = "",
+    namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
+    form: listings.Form = listings.Output.TEXT,
+) -> None:
+    """Show one or more join tokens, or list all.
+
+    Examples:
+        # See whether a token has been used
+        hanse token get k7wq2xyz
+    """
+    session, now = options.session(), datetime.now(UTC)
+    listings.refuse_names_with_selector(token_ids, labels)
+    wanted = [invitations.read_id(typed) for typed in token_ids or ()]
+    records = listings.choose(
+        session.run(invitations.listed, namespace, selectors.read(labels)),
+        wanted,
+        lambda record: [record.token_id],
+        kind="token",
+        list_command=session.command("token", "list"),
+    )
     ordered = sorted(records, key=lambda record: (record.expires_at, record.token_id))
     rows = [_row(record, now) for record in ordered]
     if_empty = f"there are no join tokens; create one with: {session.command('token', 'create')}"
-    output.listing(form, [invitations.document(record, now) for record in records], rows, if_empty)
+    if labels:
+        if_empty = f"no join token has the labels {labels}"
+    documents = [invitations.document(record, now) for record in records]
+    listings.show(form, documents, rows, if_empty, wanted=wanted, name_field="id")
 
 
 @app.command("revoke", connects=True)
@@ -103,9 +143,14 @@ def revoke(
     namespace: options.HubNamespace = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Delete a token. A cluster that joined with it stays (see `hanse clusters expel`).
+    """Delete a join token.
 
-    Example: `hanse token revoke k7wq2xyz`
+    A cluster that has already joined with it remains a member. To remove that cluster, use `hanse clusters
+    expel`.
+
+    Examples:
+        # Withdraw an invitation
+        hanse token revoke k7wq2xyz
     """
     session = options.session()
     bare_id = session.run(invitations.revoke, namespace, token_id)

@@ -9,30 +9,68 @@ import typer
 
 from federation.api import cluster as api_cluster
 from federation.kube import client
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, listings, options, output, times
+from hanse.cli.membership import cluster_description
 from hanse.display import tables
-from hanse.hub import clusters
+from hanse.hub import clusters, selectors
 from hanse.session.session import Session
 
-Names = Annotated[list[str], typer.Argument(metavar="NAME...", help="Clusters of `hanse clusters list`.")]
+Names = Annotated[
+    list[str], typer.Argument(metavar="NAME...", help="The clusters, as `hanse clusters list` shows them.")
+]
 
 app = groups.group(
-    "clusters", "List, approve and expel the clusters of the federation.", "hanse clusters approve zurich"
+    "clusters",
+    "List, describe, approve and expel edge clusters.",
+    {
+        "See which clusters are connected": "hanse clusters list",
+        "Admit a cluster that has joined": "hanse clusters approve zurich",
+    },
 )
 
 
 @app.command("list", connects=True)
-def show(form: output.Form = output.Output.TEXT) -> None:
-    """List the clusters, their state and their datasets.
+def show(labels: options.Labels = "", form: listings.Form = listings.Output.TEXT) -> None:
+    """List the clusters with their state and datasets.
 
-    Example: `hanse clusters list`
+    -l matches the labels by which trainings select clusters, which -o wide shows.
+
+    Examples:
+        # List all clusters
+        hanse clusters list
+        # Print the names of those in a region
+        hanse clusters list -l region=europe -o name
     """
-    session = options.session()
-    joined = session.run(clusters.listed_with_trainings)
+    get(None, labels, form)
+
+
+@app.command("get", connects=True)
+def get(
+    names: Annotated[
+        list[str] | None, typer.Argument(metavar="[NAME...]", help="The clusters (default: all).")
+    ] = None,
+    labels: options.Labels = "",
+    form: listings.Form = listings.Output.TEXT,
+) -> None:
+    """Show one or more clusters, or list all.
+
+    Examples:
+        # Print one cluster as YAML
+        hanse clusters get zurich -o yaml
+    """
+    session, selector = options.session(), selectors.read(labels)
+    listings.refuse_names_with_selector(names, labels)
+    joined = [
+        cluster
+        for cluster in _find(session, names)
+        if selector.matches(api_cluster.read_cluster(cluster).selectable_labels)
+    ]
     rows = [row(cluster, datetime.now(UTC)) for cluster in joined]
     if_empty = f"no cluster has joined; invite one with: {session.command('token', 'create')}"
+    if labels:
+        if_empty = f"no cluster has the labels {labels}"
     entries = list(map(clusters.document, joined))
-    output.listing(form, entries, rows, if_empty, wide=["LABELS"])
+    listings.show(form, entries, rows, if_empty, wanted=names, name_field="name", wide=["LABELS"])
     for name in (entry["name"] for entry in entries if entry["hasDuplicate"]):
         session.note(
             f"two agents use the certificate of {name}; ask its owner to switch the copy off, or run "
@@ -46,11 +84,44 @@ def show(form: output.Form = output.Output.TEXT) -> None:
             )
 
 
+@app.command("describe", connects=True)
+def describe(
+    name: Annotated[str, typer.Argument(metavar="NAME", help="The cluster.")],
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Show a cluster's conditions, datasets and trainings.
+
+    Only the trainings that you have permission to list are shown.
+
+    Examples:
+        # See why a cluster is not participating
+        hanse clusters describe zurich
+    """
+    (cluster,) = _find(options.session(), [name])
+    if form.is_document:
+        conditions = (cluster.get("status") or {}).get("conditions") or []
+        output.show(form, clusters.document(cluster) | {"conditions": conditions})
+    else:
+        typer.echo("\n".join(cluster_description.render(cluster, datetime.now(UTC))))
+
+
+def _find(session: Session, names: list[str] | None) -> list[client.Object]:
+    return listings.choose(
+        session.run(clusters.listed_with_trainings),
+        names,
+        lambda cluster: [cluster["metadata"]["name"]],
+        kind="cluster",
+        list_command=session.command("clusters", "list"),
+    )
+
+
 @app.command("approve", connects=True)
 def approve(names: Names, form: output.Form = output.Output.TEXT) -> None:
     """Allow clusters to participate in trainings.
 
-    Example: `hanse clusters approve zurich cleveland`
+    Examples:
+        # Admit two clusters
+        hanse clusters approve zurich cleveland
     """
     session = options.session()
     effect = "is accepted and can now participate in trainings"
@@ -59,9 +130,13 @@ def approve(names: Names, form: output.Form = output.Output.TEXT) -> None:
 
 @app.command("expel", connects=True)
 def expel(names: Names, form: output.Form = output.Output.TEXT) -> None:
-    """Revoke a cluster's certificate and close its connections immediately.
+    """Revoke a cluster's certificate, and disconnect it.
 
-    Example: `hanse clusters expel zurich`
+    Its connections are closed immediately.
+
+    Examples:
+        # Remove a cluster from the federation
+        hanse clusters expel zurich
     """
     session = options.session()
     effect = "is expelled: its certificate is revoked and its connections are closed"

@@ -12,18 +12,23 @@ from hanse.api_server import kube_api
 from hanse.cli.common import groups, options, output
 from hanse.hub import teams
 
-app = groups.group("teams", "Set up the teams that share a hub.", "hanse teams create cardiology --user ann")
+app = groups.group(
+    "teams",
+    "Set up the teams that share a hub.",
+    {"Create a team with one member": "hanse teams create cardiology --user ann"},
+)
 
 
 @app.command("create", connects=True)
 def create(
     name: Annotated[str, typer.Argument(metavar="NAME", help="The team's namespace.")],
     users: Annotated[
-        list[str] | None, typer.Option("--user", metavar="USER", help="A member; can be repeated.")
+        list[str] | None,
+        typer.Option("--user", metavar="USER", help="Add a user to the team. Can be repeated."),
     ] = None,
     user_groups: Annotated[
         list[str] | None,
-        typer.Option("--group", metavar="GROUP", help="A group of members; can be repeated."),
+        typer.Option("--group", metavar="GROUP", help="Add a group to the team. Can be repeated."),
     ] = None,
     size: Annotated[
         str, typer.Option(metavar="QUANTITY", help="The size of the PVC for models (default: the hub's).")
@@ -32,17 +37,20 @@ def create(
         str, typer.Option(metavar="NAME", help="The StorageClass of that PVC (default: the hub's).")
     ] = "",
     only_print: Annotated[
-        bool, typer.Option("--print", help="Only print the manifests, for GitOps. It needs no cluster.")
+        bool, typer.Option("--print", help="Only print the manifests, for GitOps. This needs no cluster.")
     ] = False,
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Set up a team: a namespace with restricted pods, the roles of its members, and a PVC for models.
+    """Set up a team's namespace, roles and model storage.
 
-    It needs the cluster's administrator. For an existing namespace, it adds what is missing. Earlier members
-    stay.
+    This creates a namespace with restricted pods, role bindings for the members, and a PVC for models. It
+    requires cluster administrator rights. If the namespace exists, Hanse adds what is missing and keeps the
+    earlier members.
 
-    Example: `hanse teams create cardiology --user ann --group cardiologists`
+    Examples:
+        # Create a team for a user and a group
+        hanse teams create cardiology --user ann --group cardiologists
     """
     team = teams.Team(name, users or (), user_groups or (), size, storage_class)
     if only_print:

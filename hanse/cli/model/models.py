@@ -14,7 +14,7 @@ from federation.api import training as training_api
 from federation.apps import written_files
 from federation.models import app_metrics, model_store, stored_models
 from hanse.api_server import kube_api
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.cli.model import stored
 from hanse.display import tables
 from hanse.hub import downloads, models, stored_versions, team_stores, trainings
@@ -39,8 +39,12 @@ class _Models(groups.Group):
 
 app = groups.group(
     "models",
-    "Fetch, list, describe, compare and delete models. `hanse models TRAINING` fetches.",
-    "hanse models cardiology/hospitals --to ./hospitals",
+    "Fetch, list, compare and delete trained models.\n\n`hanse models TRAINING` is short for `hanse models "
+    "fetch TRAINING`.",
+    {
+        "Download a training's model": "hanse models cardiology/hospitals --to ./hospitals",
+        "List the models of all namespaces": "hanse models list -A",
+    },
     cls=_Models,
 )
 
@@ -54,6 +58,7 @@ Model = Annotated[
 
 
 @app.command(FETCH, connects=True)
+@help_pages.grouped({"Model store": "--store --endpoint --secret --hub-namespace"})
 def fetch(
     training: options.TrainingName,
     in_namespace: options.Namespace = "",
@@ -68,14 +73,15 @@ def fetch(
     namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Fetch the last stored model of a training: model.safetensors, card.json, and app.fab with its app.
+    """Download the last stored model of a training.
 
-    Files that its ServerApp wrote are in DIR/files. The training need not exist any more.
+    This writes model.safetensors, card.json and the packed app.fab, and puts any files that the ServerApp
+    wrote into DIR/files. It also works after the training has been deleted. If DIR already contains a
+    different model, that one is moved to a subdirectory named after its SHA-256.
 
-    Another model in DIR is moved to a subdirectory named by its SHA-256. `hanse models TRAINING` does the
-    same.
-
-    Example: `hanse models cardiology/hospitals --to ./hospitals`
+    Examples:
+        # Download a training's model
+        hanse models fetch cardiology/hospitals --to ./hospitals
     """
     session = options.session()
     name = session.training_name(training, in_namespace)
@@ -97,16 +103,18 @@ def fetch(
 
 
 @app.command("list", connects=True)
+@help_pages.grouped({"Model store": "--store --endpoint --secret --hub-namespace"})
 def show(
     namespace: options.Namespace = "",
     everywhere: Annotated[
-        bool, typer.Option("-A", "--all-namespaces", help="List the models of all namespaces of the hub.")
+        bool, typer.Option("-A", "--all-namespaces", help="List the models of all namespaces on the hub.")
     ] = False,
     all_stored: Annotated[
         bool,
         typer.Option(
             "--stored",
-            help="List each version in the namespace's stores with its size, also of deleted trainings.",
+            help="List every version in the namespace's stores with its size, including those of deleted "
+            "trainings.",
         ),
     ] = False,
     store: stored.Store = "",
@@ -115,11 +123,16 @@ def show(
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """List the newest model of each training on the hub, or the models of simulations.
+    """List the models of trainings or simulations.
 
-    Without options, the simulations below hanse-runs/ are listed if there are any.
+    On a hub, this shows each training's newest model. Without options, it lists the simulations in
+    hanse-runs/ if there are any.
 
-    Examples: `hanse models list`, `hanse models list -A`, `hanse models list --stored -n cardiology`
+    Examples:
+        # List the models of all namespaces
+        hanse models list -A
+        # List every stored version of a team's models
+        hanse models list --stored -n cardiology
     """
     session = options.session()
     named_store = team_stores.named_store(store, endpoint, secret)
@@ -165,6 +178,7 @@ def _row(model: models.Listed) -> tables.Row:
 
 
 @app.command("describe", connects=True)
+@help_pages.grouped({"Model store": "--store --endpoint --secret --hub-namespace"})
 def describe(
     model: Model,
     in_namespace: options.Namespace = "",
@@ -175,9 +189,13 @@ def describe(
     namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show where a model comes from: its parent, app, configuration, clusters and metrics.
+    """Show a model's parent, app, settings, clusters and metrics.
 
-    Examples: `hanse models describe cardiology/hospitals`, `hanse models describe hospitals` for a simulation
+    Examples:
+        # Describe a model on the hub
+        hanse models describe cardiology/hospitals
+        # Describe the model of a simulation
+        hanse models describe hospitals
     """
     session = options.session()
     choice = stored_versions.Choice(version, team_stores.named_store(store, endpoint, secret))
@@ -199,16 +217,20 @@ def compare(
     sources: Annotated[
         list[str],
         typer.Argument(
-            metavar="RUN|TRAINING…", help="Two or more simulations or trainings, as for `describe`."
+            metavar="RUN|TRAINING…", help="Two or more simulations, or trainings as NAMESPACE/NAME."
         ),
     ],
     in_namespace: options.Namespace = "",
     namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show the metrics of models side by side, and only those settings that differ.
+    """Compare the metrics and settings of models side by side.
 
-    Example: `hanse models compare cardiology/hospitals cardiology/hospitals-2`
+    Only the settings that differ are shown.
+
+    Examples:
+        # Compare two trainings
+        hanse models compare cardiology/hospitals cardiology/hospitals-2
     """
     session = options.session()
     if len(sources) < 2:

@@ -11,13 +11,14 @@ import typer
 
 from hanse import reports
 from hanse.api_server import kube_api
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.display import tables
 from hanse.results import earlier_runs, own_models, run_finder
 
 _LINE_CHARACTERS = 100
 
 
+@help_pages.grouped({"Baselines": "--compare --no-alone --leave-out --timeout --federation --copies"})
 def report(
     run: Annotated[
         str | None,
@@ -41,42 +42,51 @@ def report(
         bool,
         typer.Option(
             "--compare",
-            help="Also train local-only baselines on a hub, where the owners' rules decide about them, and "
-            f"in a simulation of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
+            help="Also train local-only baselines on a hub, subject to the owners' rules, and in simulations "
+            f"of more than {own_models.MAXIMUM_CLUSTERS} clusters.",
         ),
     ] = False,
     leave_out: Annotated[
         bool,
         typer.Option(
             "--leave-out",
-            help="In a simulation, also train a model without each cluster, and measure it there. This shows "
-            "what a site can expect that has not joined.",
+            help="In a simulation, also train without each cluster and evaluate there, to show what a site "
+            "that has not joined can expect.",
         ),
     ] = False,
     timeout: Annotated[
         float | None,
-        times.option("With --compare on a hub, report what is there after this time (default: never)."),
+        times.option("On a hub, stop waiting for baselines after this time (default: never)."),
     ] = None,
     copies: Annotated[
         int | None,
-        typer.Option(help="An older way to say --compare in a simulation, with any number.", min=1, max=1000),
+        typer.Option(
+            help="An older spelling of --compare for simulations. The number has no effect.", min=1, max=1000
+        ),
     ] = None,
     federation: Annotated[
         Path | None,
         typer.Option(
-            metavar="DIR", help="The directory with the simulation's edges (default: where it was)."
+            metavar="DIR", help="The directory with the simulation's edges (default: its original location)."
         ),
     ] = None,
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Write an HTML report on a model's data, its metrics by cluster and class, and how to reproduce it.
+    """Write an HTML report on a trained model.
 
-    The report says whether federating is worth it. For that, the first report of a simulation trains a
-    local-only baseline for each cluster, and all clusters evaluate it. The app says what the model is for:
-    `intended-use` and `not-for` in `[tool.hanse]` of its pyproject.toml.
+    The report covers the model's data, its metrics by cluster and class, and how to reproduce it. To show
+    whether federating was worthwhile, the first report of a simulation also trains a local-only baseline for
+    each cluster, which all clusters evaluate.
 
-    Examples: `hanse report`, `hanse report cardiology/hospitals --compare --to heart.html`
+    To state what the model is for, set `intended-use` and `not-for` under `[tool.hanse]` in the app's
+    pyproject.toml.
+
+    Examples:
+        # Report on the latest simulation
+        hanse report
+        # Report on a training, with baselines
+        hanse report cardiology/hospitals --compare --to heart.html
     """
     session = options.session()
     signal.signal(signal.SIGTERM, signal.default_int_handler)

@@ -32,8 +32,8 @@ def serve(
         str | None,
         typer.Argument(
             metavar="RUN|NAMESPACE/NAME",
-            help=f"{options.SIMULATION_OR_TRAINING}. Or the directory of a fetched model "
-            "(default: the latest simulation that has a model).",
+            help=f"{options.SIMULATION_OR_TRAINING}. The directory of a fetched model also works (default: "
+            "the latest simulation that has a model).",
         ),
     ] = None,
     in_namespace: options.Namespace = "",
@@ -42,34 +42,43 @@ def serve(
         typer.Option(
             "--app",
             metavar="DIR",
-            help="The Flower app that answers (default: the one stored with the model).",
+            help="The Flower app that serves the model (default: the one stored with it).",
         ),
     ] = None,
     port: Annotated[
         int | None,
         typer.Option(
-            help=f"The port; 0 for any free one (default: {DEFAULT_PORT}, or a free one if it is in use).",
+            help=f"The port, or 0 for any free one (default: {DEFAULT_PORT}, or a free one if that is in "
+            "use).",
+            metavar="PORT",
             min=0,
             max=65535,
         ),
     ] = None,
     address: Annotated[
         str,
-        typer.Option(metavar="HOST", help="The address to listen at. 0.0.0.0 lets other machines connect."),
+        typer.Option(
+            metavar="HOST", help="The address to listen on. Use 0.0.0.0 to allow other machines to connect."
+        ),
     ] = "127.0.0.1",
     kserve: Annotated[
         bool,
-        typer.Option("--kserve", help="Only print an InferenceService, with which KServe serves a training."),
+        typer.Option("--kserve", help="Only print a KServe InferenceService for the training's model."),
     ] = False,
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Serve a trained model, with a web form for trying it, until you press Ctrl-C.
+    """Serve a trained model on this machine, with a web form.
 
-    The server speaks the Open Inference Protocol V2. It also takes a plain row, `{"age": 63}`, or a list of
-    rows. The app names the function that answers: `predictor` in `[tool.hanse]` of its pyproject.toml.
+    The server speaks the Open Inference Protocol V2, and also accepts a plain row such as `{"age": 63}` or a
+    list of rows. It calls the function that `predictor` specifies under `[tool.hanse]` in the app's
+    pyproject.toml. Press Ctrl-C to stop it.
 
-    Examples: `hanse serve`, `hanse serve cardiology/hospitals --port 9000`
+    Examples:
+        # Serve the model of the latest simulation
+        hanse serve
+        # Serve a model from the hub
+        hanse serve cardiology/hospitals --port 9000
     """
     session = options.session()
     if kserve:

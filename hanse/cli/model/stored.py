@@ -9,30 +9,30 @@ import typer
 
 from federation.api import meta, sentences
 from hanse.api_server import kube_api
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.hub import stored_versions, team_stores
 from hanse.session.session import Session
 
 Store = Annotated[
     str,
     typer.Option(
-        metavar="URL", help="The store, as in spec.model.store (default: those that the hub knows of)."
+        metavar="URL", help="The store, written as in spec.model.store (default: all that the hub knows)."
     ),
 ]
 Endpoint = Annotated[
-    str, typer.Option(metavar="URL", help="The address of S3-compatible storage for --store.")
+    str, typer.Option(metavar="URL", help="The store's endpoint, for S3-compatible storage.")
 ]
 Secret = Annotated[
     str,
-    typer.Option(
-        metavar="NAME", help="The Secret with the credentials for --store (default: your environment)."
-    ),
+    typer.Option(metavar="NAME", help="The Secret with the store's credentials (default: your environment)."),
 ]
 Version = Annotated[
     str,
-    typer.Option(metavar="VERSION", help="A version of `hanse models list --stored` (default: the newest)."),
+    typer.Option(
+        metavar="VERSION", help="A version from `hanse models list --stored` (default: the newest)."
+    ),
 ]
-Yes = Annotated[bool, typer.Option("--yes", "-y", help="Do not ask.")]
+Yes = Annotated[bool, typer.Option("--yes", "-y", help="Delete without asking.")]
 
 
 def show(session: Session, team: team_stores.Team, form: output.Output) -> None:
@@ -71,13 +71,14 @@ def show(session: Session, team: team_stores.Team, form: output.Output) -> None:
             output.note(f"{content.store.url}: {free} of {total} are free, and journals take {journals}")
 
 
+@help_pages.grouped({"Model store": "--store --endpoint --secret --hub-namespace"})
 def delete(
     training: options.TrainingName,
     in_namespace: options.Namespace = "",
     versions: Annotated[
         list[str] | None,
         typer.Option(
-            "--version", metavar="VERSION", help="Only this version; can be repeated (default: all)."
+            "--version", metavar="VERSION", help="Delete only this version (default: all). Can be repeated."
         ),
     ] = None,
     store: Store = "",
@@ -87,12 +88,14 @@ def delete(
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """List the stored models of a training, and delete them after confirmation.
+    """Delete a training's stored models, after confirmation.
 
-    It refuses a model that a service serves, that a training starts from, or that the status of an existing
-    training names.
+    Hanse refuses to delete a model that is being served, that a training starts from, or that the status of
+    an existing training refers to.
 
-    Example: `hanse models delete cardiology/hospitals --version 20`
+    Examples:
+        # Delete one version
+        hanse models delete cardiology/hospitals --version 20
     """
     session = options.session()
     namespace, name = kube_api.namespaced(session.training_name(training, in_namespace))
@@ -107,11 +110,14 @@ def tidy(
     hub_namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """List the journals and packed apps of deleted trainings, and remove them after confirmation.
+    """Remove what deleted trainings left behind.
 
-    Models stay. Do not run it before a restored hub has its trainings again: they need their journals.
+    This lists their journals and packed apps, and removes them after confirmation. Models are kept. On a
+    restored hub, do not run it until the trainings are back, because they need their journals.
 
-    Example: `hanse models tidy -n cardiology`
+    Examples:
+        # Free space in a team's store
+        hanse models tidy -n cardiology
     """
     session = options.session()
     namespace = in_namespace or session.own_namespace()

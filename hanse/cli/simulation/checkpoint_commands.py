@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from federation.api import meta, sentences
-from hanse.cli.common import groups, output, times
+from hanse.cli.common import groups, listings, output, times
 from hanse.display import tables
 from hanse.results import earlier_runs, outcomes, run_notes
 from hanse.session.errors import Refused
@@ -18,37 +18,71 @@ from hanse.simulation.local import checkpoints
 _ID_DIGITS = 8
 
 app = groups.group(
-    "checkpoints", "List and delete the checkpoints of unfinished simulations.", "hanse checkpoints list"
+    "checkpoints",
+    "List and delete the checkpoints of unfinished simulations.",
+    {"See which runs can be resumed": "hanse checkpoints list"},
 )
 
 
 @app.command("list")
 def show(form: output.Form = output.Output.TEXT) -> None:
-    """List your checkpoints on this machine. Each stays until its run completes or you delete it.
+    """List your checkpoints on this machine.
 
-    Example: `hanse checkpoints list`
+    A checkpoint is kept until its run completes or you delete it.
+
+    Examples:
+        # List them with their directories
+        hanse checkpoints list -o wide
     """
-    documents = sorted(map(_document, checkpoints.listed()), key=lambda document: document["savedAt"])
-    output.listing(form, documents, list(map(_row, documents)), "there is no checkpoint", wide=["DIRECTORY"])
+    get(None, form)
+
+
+@app.command("get")
+def get(
+    names: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[ID|RUN...]", help="The checkpoints, by their ID or their run (default: all)."
+        ),
+    ] = None,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Show one or more checkpoints, or list all.
+
+    Examples:
+        # Show the checkpoint of a named run
+        hanse checkpoints get baseline
+    """
+    chosen = map(_find, dict.fromkeys(names)) if names else checkpoints.listed()
+    documents = sorted(map(_document, chosen), key=lambda document: document["savedAt"])
+    rows = list(map(_row, documents))
+    listings.show(
+        form, documents, rows, "there is no checkpoint", wanted=names, name_field="id", wide=["DIRECTORY"]
+    )
 
 
 @app.command("delete")
 def delete(
     names: Annotated[
-        list[str] | None, typer.Argument(metavar="[ID|RUN]…", help="Checkpoints by their ID or their run.")
+        list[str] | None,
+        typer.Argument(metavar="[ID|RUN]…", help="The checkpoints, by their ID or their run."),
     ] = None,
     orphaned: Annotated[
-        bool, typer.Option("--orphaned", help="Delete those whose results were removed or moved.")
+        bool, typer.Option("--orphaned", help="Delete the checkpoints whose results were removed or moved.")
     ] = False,
     yes: Annotated[bool, typer.Option("-y", "--yes", help="Delete without asking.")] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Delete checkpoints after confirmation. Results are kept, but the runs can no longer be resumed.
+    """Delete checkpoints, after confirmation.
 
-    Example: `hanse checkpoints delete --orphaned`
+    The results are kept, but the runs can no longer be resumed.
+
+    Examples:
+        # Clean up after deleting results
+        hanse checkpoints delete --orphaned
     """
     if not names and not orphaned:
-        raise Refused("name a checkpoint that `hanse checkpoints list` prints, or add --orphaned")
+        raise Refused("specify a checkpoint from `hanse checkpoints list`, or add --orphaned")
     orphans = [checkpoint for checkpoint in checkpoints.listed() if orphaned and checkpoint.is_orphaned]
     by_uid = {str(checkpoint.uid): checkpoint for checkpoint in (*map(_find, names or ()), *orphans)}
     if by_uid:

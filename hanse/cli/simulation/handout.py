@@ -20,19 +20,24 @@ def handout(
         typer.Argument(metavar="[CLUSTER]...", help="The real edges (default: those of the simulation)."),
     ] = None,
     masks: Annotated[
-        bool, typer.Option("--masks", help="Use secure aggregation: the hub reads only the edges' sums.")
+        bool,
+        typer.Option("--masks", help="Use secure aggregation, so that the hub sees only the edges' sums."),
     ] = False,
     purpose: Annotated[str, typer.Option(help="What the training is for (default: its spec.purpose).")] = "",
-    run: Annotated[Path | None, typer.Option(help="The simulation's results (default: the last).")] = None,
+    run: Annotated[
+        Path | None, typer.Option(help="The simulation's results (default: the latest).", metavar="DIR")
+    ] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Generate the files for the owners of real edges, and the training for the hub.
+    """Generate the files that take a project to real edges.
 
-    An owner's file has the steps, the dataset with the columns that the project uses, and a rule. The rule
-    waits for an approval, and lets little more leave than the simulation has sent. The file fits a cluster
-    and a machine.
+    This writes the training for the hub, and one file for each owner. An owner's file contains the steps to
+    follow, a dataset with the columns that the project uses, and a rule that requires approval and allows
+    little more to leave than the simulation sent. It works on a cluster and on a standalone edge.
 
-    Example: `hanse handout trial zurich cleveland budapest --masks`
+    Examples:
+        # Prepare a simulated project for three sites, with secure aggregation
+        hanse handout trial zurich cleveland budapest --masks
     """
     proposed = handouts.write(
         options.session(), project, clusters or (), masks=masks, purpose=purpose, run=run

@@ -25,15 +25,23 @@ if TYPE_CHECKING:
 
 app = groups.group(
     "lab",
-    "Run a hub and edges as real Kubernetes clusters on this machine.",
-    "hanse lab up --edge zurich --edge cleveland",
+    "Run a hub and edges as Kubernetes clusters on this machine.",
+    {
+        "Start a hub and two edges": "hanse lab up --edge zurich --edge cleveland",
+        "Remove them": "hanse lab down",
+    },
 )
 
 app.add_typer(lab_images.app)
 
 _Name = Annotated[
     str,
-    typer.Option("--name", envvar="HANSE_LAB", help="The lab's name; several labs can run at the same time."),
+    typer.Option(
+        "--name",
+        envvar="HANSE_LAB",
+        help="The lab's name, which lets several labs run at the same time.",
+        metavar="NAME",
+    ),
 ]
 _Edge = Annotated[str, typer.Argument(metavar="EDGE", help="An edge of the lab, such as edge-1.")]
 _DEFAULT = "hanse"
@@ -42,7 +50,7 @@ NodeImage = Annotated[
     typer.Option(
         envvar="HANSE_NODE_IMAGE",
         metavar="IMAGE",
-        help="With kind: the image of the nodes, such as a copy in your registry (default: kind's own).",
+        help="The node image for kind, such as a copy in your registry (default: kind's own).",
     ),
 ]
 
@@ -52,36 +60,52 @@ def up(
     edges: Annotated[
         int | None,
         typer.Option(
-            help="The number of edges, named edge-1, edge-2 and so on (default: as before, or 3).",
+            help="The number of edges, up to 32, named edge-1, edge-2 and so on (default: as before, or 3).",
             min=0,
             max=32,
         ),
     ] = None,
     edge: Annotated[
         list[str] | None,
-        typer.Option(
-            "--edge", metavar="NAME", help="The name of an edge, instead of --edges; can be repeated."
-        ),
+        typer.Option("--edge", metavar="NAME", help="An edge's name, instead of --edges. Can be repeated."),
     ] = None,
     provider: Annotated[
-        str | None, typer.Option(help="bare or kind (default: kind if Docker works, else bare).")
+        str | None,
+        typer.Option(
+            help="What runs the clusters: bare or kind (default: kind if Docker works, otherwise bare).",
+            metavar="NAME",
+        ),
     ] = None,
     kubernetes: Annotated[
-        str, typer.Option(help="The minor version of Kubernetes (default: as before, or a ready-made one).")
+        str,
+        typer.Option(
+            help="The minor version of Kubernetes (default: as before, or one that is prebuilt).",
+            metavar="MINOR",
+        ),
     ] = "",
     node_image: NodeImage = "",
     ipv6: Annotated[
-        bool, typer.Option("--ipv6", help="With bare: give nodes, pods and Services IPv6 addresses only.")
+        bool,
+        typer.Option(
+            "--ipv6", help="Give nodes, pods and Services only IPv6 addresses. Requires the bare provider."
+        ),
     ] = False,
     with_images: Annotated[
-        bool, typer.Option("--load", help="Also build Hanse's images. Each cluster gets those that it runs.")
+        bool,
+        typer.Option(
+            "--load", help="Also build Hanse's images, and load each into the clusters that need it."
+        ),
     ] = False,
     name: _Name = _DEFAULT,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Start a lab, or the part of it that does not run, and wait until every node is ready.
+    """Start a lab, and wait until every node is ready.
 
-    Example: `hanse lab up --edges 3`
+    If the lab already exists, this starts the parts that are not running.
+
+    Examples:
+        # Start a hub and three edges
+        hanse lab up --edges 3
     """
     with _refusing():
         from hanse.lab import choose, cluster_images, interface, state
@@ -109,9 +133,13 @@ def up(
 
 @app.command()
 def status(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Show the state of each cluster and link. Exit code 1 if something does not work.
+    """Show the state of each cluster and link.
 
-    Example: `hanse lab status -o json`
+    The exit code is 1 if something is not working.
+
+    Examples:
+        # Check the lab from a script
+        hanse lab status -o json
     """
     with _refusing():
         lab_status = _existing_lab(name).status()
@@ -122,9 +150,13 @@ def status(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> No
 
 @app.command()
 def down(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Remove a lab with its processes, networks, mounts and data. Does nothing if there is none.
+    """Remove a lab with its processes, networks, mounts and data.
 
-    Example: `hanse lab down --name hanse`
+    If there is no such lab, this does nothing.
+
+    Examples:
+        # Remove the clusters that `hanse simulate --keep-lab` kept
+        hanse lab down --name simulation
     """
     with _refusing():
         from hanse.lab import choose, state
@@ -140,7 +172,7 @@ def down(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None
 
 @app.command()
 def kubeconfig(
-    cluster: Annotated[str, typer.Argument(metavar="CLUSTER", help="hub or the name of an edge.")],
+    cluster: Annotated[str, typer.Argument(metavar="CLUSTER", help="An edge's name, or `hub`.")],
     content: Annotated[
         bool, typer.Option("--content", help="Print the kubeconfig itself instead of its path.")
     ] = False,
@@ -149,7 +181,9 @@ def kubeconfig(
 ) -> None:
     """Print the path of a cluster's kubeconfig.
 
-    Example: `kubectl --kubeconfig $(hanse lab kubeconfig hub) get nodes`
+    Examples:
+        # List the hub's nodes
+        kubectl --kubeconfig $(hanse lab kubeconfig hub) get nodes
     """
     with _refusing():
         path = _existing_lab(name).kubeconfig(cluster)
@@ -159,9 +193,13 @@ def kubeconfig(
 
 @app.command()
 def cut(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Cut an edge's link. Its connections stall, and its cluster continues to run.
+    """Cut an edge's network link.
 
-    Example: `hanse lab cut edge-1`
+    Its connections stall, while its cluster keeps running.
+
+    Examples:
+        # Disconnect an edge
+        hanse lab cut edge-1
     """
     with _refusing():
         _existing_lab(name).cut(edge)
@@ -181,7 +219,9 @@ def limit(
 ) -> None:
     """Limit the bandwidth of an edge's link.
 
-    Example: `hanse lab limit edge-2 --mbit 8`
+    Examples:
+        # Slow an edge down to 8 Mbit/s
+        hanse lab limit edge-2 --mbit 8
     """
     with _refusing():
         _existing_lab(name).limit(edge, mbit)
@@ -191,9 +231,11 @@ def limit(
 
 @app.command()
 def restore(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Undo `cut` and `limit`.
+    """Restore a link that was cut or limited.
 
-    Example: `hanse lab restore edge-1`
+    Examples:
+        # Reconnect an edge at full speed
+        hanse lab restore edge-1
     """
     with _refusing():
         _existing_lab(name).restore(edge)
@@ -202,9 +244,13 @@ def restore(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Outp
 
 @app.command("start-node")
 def start_node(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Give an edge or the hub a second node, or switch that node on again. Only with the provider bare.
+    """Add a second node to a cluster, or switch it back on.
 
-    Example: `hanse lab start-node edge-1`
+    This works for an edge or the hub, and requires the bare provider.
+
+    Examples:
+        # Give an edge a second node
+        hanse lab start-node edge-1
     """
     with _refusing():
         node = _existing_lab(name).start_second_node(edge, _Progress(form))
@@ -213,9 +259,11 @@ def start_node(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.O
 
 @app.command("stop-node")
 def stop_node(edge: _Edge, name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None:
-    """Switch a cluster's second node off, as a power failure does.
+    """Switch off a cluster's second node, like a power failure.
 
-    Example: `hanse lab stop-node edge-1`
+    Examples:
+        # Simulate the loss of a node
+        hanse lab stop-node edge-1
     """
     with _refusing():
         node = _existing_lab(name).stop_second_node(edge)
@@ -229,19 +277,23 @@ def load(
         list[Path] | None,
         typer.Argument(
             metavar="IMAGE.tar…",
-            help="Image archives in Docker's or OCI's format (default: Hanse's images, built first).",
+            help="Image archives in Docker or OCI format (default: build and load Hanse's images).",
         ),
     ] = None,
     cluster: Annotated[
         list[str] | None,
-        typer.Option("--cluster", metavar="NAME", help="Load into this cluster only; can be repeated."),
+        typer.Option("--cluster", metavar="NAME", help="Load only into this cluster. Can be repeated."),
     ] = None,
     name: _Name = _DEFAULT,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Load images into the clusters' nodes, without a registry.
 
-    Examples: `hanse lab load`, `hanse lab load images.tar --cluster edge-1`
+    Examples:
+        # Build and load Hanse's images
+        hanse lab load
+        # Load an archive into one cluster
+        hanse lab load images.tar --cluster edge-1
     """
     with _refusing():
         from hanse.distribution import images

@@ -11,12 +11,14 @@ from federation.api import sentences
 from hanse.cli.common import groups, output
 from hanse.session.errors import Failed, Interrupted, Refused
 
-app = groups.group("images", "Hanse's own images, built without Docker.", "hanse lab images build")
+app = groups.group(
+    "images", "Build Hanse's images without Docker.", {"Build the default images": "hanse lab images build"}
+)
 
 
 @app.callback()
 def commands() -> None:
-    """Hanse's own images, built without Docker."""
+    """Build Hanse's images without Docker."""
 
 
 @app.command()
@@ -32,9 +34,13 @@ def build(
     refresh: Annotated[bool, typer.Option("--refresh", help="Download the Debian packages again.")] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Build Hanse's images without Docker, into one archive. Unchanged ones come from the cache.
+    """Build Hanse's images into one archive, without Docker.
 
-    Example: `hanse lab images build coordinator client`
+    Unchanged images come from the cache.
+
+    Examples:
+        # Build two of the images
+        hanse lab images build coordinator client
     """
     from hanse.distribution import images
     from hanse.lab import interface

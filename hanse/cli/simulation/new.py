@@ -12,7 +12,7 @@ import typer
 
 from federation.api import sentences
 from hanse.apps import cpu_index
-from hanse.cli.common import options, output
+from hanse.cli.common import help_pages, options, output
 from hanse.display import tables
 from hanse.partitions import image_parts, schemes, table_parts
 from hanse.scaffolding import projects, study_template, templates, text_template
@@ -21,12 +21,21 @@ from hanse.session import suggestions
 _SHOWN_EDGES = _SHOWN_CLASSES = 10
 
 
+@help_pages.grouped(
+    {
+        "App": "--app --template --private --masks",
+        "Partitioning": "--partition --edges --by --dirichlet --label --person --time --seed",
+        "Text and images": "--text --answer --base",
+        "Studies": "--formula --family --group --derive --include --model --table-one",
+    }
+)
 def new(
     directory: Annotated[
         Path | None,
         typer.Argument(
             metavar="DIR",
-            help="The directory to create. The training is named after it (default: like TABLE).",
+            help="The directory to create, which also gives the training its name (default: the name of "
+            "TABLE).",
         ),
     ] = None,
     app: Annotated[
@@ -40,18 +49,17 @@ def new(
     template: Annotated[
         templates.Template | None,
         typer.Option(
-            help="Create an app that predicts a class or a number from any tables, with this library. It "
-            "takes texts, dates, units, missing values, and several CSV, Parquet or Excel files for each "
-            "edge. `images` creates an app for one folder of images for each class. `text` creates one that "
-            "tunes a pretrained model on texts. `study` creates one for the regression table of a paper."
+            help="Generate an app for tables (with the given library), images, text, or the regression table "
+            "of a study.",
+            metavar="NAME",
         ),
     ] = None,
     private: Annotated[
         bool,
         typer.Option(
             "--private",
-            help="With --template torch: create a DP-SGD trainer that clips each person's gradient, and "
-            "edges that add noise to its sums. It takes numbers and categories from CSV or Parquet files.",
+            help="With the torch template, create a DP-SGD trainer and edges that add noise. It reads "
+            "numbers and categories from CSV or Parquet files.",
         ),
     ] = False,
     table: Annotated[
@@ -59,9 +67,9 @@ def new(
         typer.Option(
             "--partition",
             metavar="TABLE",
-            help="Divide this CSV, Parquet or Excel file evenly among the edges, for --app or --template "
-            f"(default: sklearn). Up to {table_parts.MAX_BYTES >> 30} GiB and {table_parts.MAX_ROWS:,} rows. "
-            "A folder of images is divided in the same way.",
+            help="Split this CSV, Parquet or Excel file, or this folder of images, among the edges. Tables "
+            f"can have up to {table_parts.MAX_BYTES >> 30} GiB and {table_parts.MAX_ROWS:,} rows, and use "
+            "the sklearn template by default.",
         ),
     ] = None,
     edges: Annotated[
@@ -69,25 +77,24 @@ def new(
         typer.Option(
             "--edges",
             "--sites",
-            help=f"The number of partitions, up to {schemes.MAX_EDGES:,} (default: "
-            f"{schemes.DEFAULT_EDGES}). For --app without --partition, the number of edges (default: as the "
-            "app asks, or 2).",
+            help=f"The number of edges, up to {schemes.MAX_EDGES:,} (default: {schemes.DEFAULT_EDGES}). With "
+            "--app alone, the default is what the app asks for, or 2.",
         ),
     ] = None,
     by: Annotated[
         str,
         typer.Option(
             metavar="COLUMN",
-            help="Make an edge of each value. With --edges, keep the rows of each value together.",
+            help="Create one edge for each value of this column. With --edges, keep each value's rows "
+            "together.",
         ),
     ] = "",
     dirichlet: Annotated[
         float | None,
         typer.Option(
             metavar="ALPHA",
-            help="Make non-IID partitions, with each class divided by a Dirichlet distribution: 0.1 is "
-            "very skewed, 100 almost IID. The largest edges fill up those with fewer than "
-            f"{schemes.MIN_ROWS} rows.",
+            help="Create non-IID partitions, from very skewed (0.1) to almost IID (100). Each edge gets at "
+            f"least {schemes.MIN_ROWS} rows.",
         ),
     ] = None,
     label: Annotated[
@@ -97,8 +104,8 @@ def new(
         str,
         typer.Option(
             metavar="COLUMN",
-            help="The column that names a row's person. A template holds out all rows of a person, or none "
-            "(default: that of --by, with --edges).",
+            help="The column that identifies a person, whose rows a template holds out together (default: "
+            "the --by column, with --edges).",
         ),
     ] = "",
     time: Annotated[
@@ -110,76 +117,82 @@ def new(
         ),
     ] = "",
     text: Annotated[
-        str, typer.Option(metavar="COLUMN", help="For the template text: the column with the texts.")
+        str, typer.Option(metavar="COLUMN", help="The column that contains the text, for the text template.")
     ] = "",
     answer: Annotated[
         str,
         typer.Option(
             metavar="COLUMN",
-            help="With --text, in place of --label: tune a language model to write this column.",
+            help="Tune a language model to write this column, instead of predicting --label.",
         ),
     ] = "",
     base: Annotated[
         str,
         typer.Option(
             metavar="MODEL",
-            help="For texts and images: the pretrained model, as a name of Hugging Face or a folder "
-            f"(default: {text_template.CLASSIFIER}; with --answer {text_template.LANGUAGE_MODEL}; for images "
-            "timm/resnet18.a1_in1k).",
+            help="The pretrained model, as a Hugging Face name or a folder (default: "
+            f"{text_template.CLASSIFIER}, {text_template.LANGUAGE_MODEL} with --answer, or "
+            "timm/resnet18.a1_in1k for images).",
         ),
     ] = "",
     formula: Annotated[
-        str, typer.Option(help='For a study: its model, such as "death ~ age + sex + C(stage)".')
+        str, typer.Option(help='The main model, such as "death ~ age + sex + C(stage)".', metavar="FORMULA")
     ] = "",
     family: Annotated[
-        str, typer.Option(help=f"For a study: one of {', '.join(study_template.FAMILIES)}.")
+        str, typer.Option(help=f"The model's family: {', '.join(study_template.FAMILIES)}.", metavar="NAME")
     ] = "",
     group: Annotated[
-        str, typer.Option(metavar="COLUMN", help="For a study: divides Table 1 and the survival curves.")
+        str, typer.Option(metavar="COLUMN", help="Stratify Table 1 and the survival curves by this column.")
     ] = "",
     derive: Annotated[
         list[str] | None,
         typer.Option(
             metavar="NAME=EXPRESSION",
-            help='For a study: a new column, such as "old = age >= 65"; can be repeated.',
+            help='Add a derived column, such as "old = age >= 65". Can be repeated.',
         ),
     ] = None,
     include: Annotated[
         list[str] | None,
         typer.Option(
-            metavar="CONDITION", help='For a study: a criterion, such as "age >= 18"; can be repeated.'
+            metavar="CONDITION", help='An inclusion criterion, such as "age >= 18". Can be repeated.'
         ),
     ] = None,
     models: Annotated[
         list[str] | None,
         typer.Option(
             "--model",
-            metavar="NAME: FORMULA",
-            help='For a study: a further model, such as "old: death ~ sex if age > 65"; can be repeated.',
+            metavar="NAME:FORMULA",
+            help='An additional model, such as "old: death ~ sex if age > 65". Can be repeated.',
         ),
     ] = None,
     table_one: Annotated[
         str,
-        typer.Option(
-            metavar="COLUMNS", help="For a study: the columns of Table 1 (default: those of the formula)."
-        ),
+        typer.Option(metavar="COLUMNS", help="The columns of Table 1 (default: those in the formula)."),
     ] = "",
     masks: Annotated[
         bool,
         typer.Option(
             "--masks",
-            help="For a study, sklearn or torch: let each owner demand secure aggregation among all edges. "
-            "The hub then reads only their sums, and a small edge can add its rare classes and levels.",
+            help="Require secure aggregation among all edges, so that the hub sees only their sums. Works "
+            "with the study, sklearn and torch templates.",
         ),
     ] = False,
-    seed: Annotated[int, typer.Option(help="The same seed gives the same partitions.")] = 0,
+    seed: Annotated[int, typer.Option(help="The random seed for the partitions (default: 0).")] = 0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Create a small Flower app with a training and three simulated edges, ready to run.
+    """Create a project with an app, a training and edges.
 
-    With --app, the training is for your own app or scripts, and each edge has a directory for data.
+    By default, this creates a small Flower app and three simulated edges with synthetic data, ready for
+    `hanse simulate`. Use --app for your own app or scripts, or --template to train on your data without
+    writing code.
 
-    Examples: `hanse new prices`, `hanse new study --template sklearn`, `hanse new mine --app ../my-app`
+    Examples:
+        # Create an example project
+        hanse new prices
+        # Train on a table, split among four edges
+        hanse new heart --partition heart.csv --label disease --edges 4
+        # Bring your own Flower app
+        hanse new mine --app ../my-app
     """
     if directory is None:
         if table is None:

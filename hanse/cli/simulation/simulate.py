@@ -15,7 +15,7 @@ from typing import Annotated
 import typer
 from rich.console import Console
 
-from hanse.cli.common import note_options, options, output, times
+from hanse.cli.common import help_pages, note_options, options, output, times
 from hanse.cli.simulation import lab
 from hanse.display import view
 from hanse.results import outcomes, run_notes
@@ -33,19 +33,29 @@ class Where(enum.StrEnum):
     KIND = "kind"
 
 
+@help_pages.grouped(
+    {
+        "Training": "--edges --set --timeout --resume --logs --ui",
+        "Experiments": "--sweep --parallel --name --note --tag --track",
+        "Privacy": "--private --masks --as-owner",
+        "Local processes": "--pool --clients-per-gpu --drill --offline --keep --port --metrics-port",
+        "Local clusters": "--on --kubernetes --node-image --keep-lab",
+    }
+)
 def simulate(
     place: Annotated[
         Path | None,
         typer.Argument(
             metavar="[DIR]",
-            help="The directory with the manifests of a federation (default: this one if it has a "
-            "training.yaml, else the example that Hanse contains).",
+            help="The project's directory (default: the current one if it has a training.yaml, otherwise the "
+            "example).",
         ),
     ] = None,
     edges: Annotated[
         int | None,
         typer.Option(
-            help="The number of edges: the first ones of DIR, then copies of them (default: as in DIR).",
+            help="The number of edges. Hanse uses the first N of DIR, and copies them if there are too few "
+            "(default: all).",
             min=1,
         ),
     ] = None,
@@ -53,17 +63,15 @@ def simulate(
         bool | None,
         typer.Option(
             "--pool/--no-pool",
-            help="Let the edges take turns in one process for each core. They share what an app changes "
-            "inside libraries, and wait for an app that sleeps. Edges of drills and with private data keep "
-            f"their own processes (default: with more than {pools.MOST_UNPOOLED} edges).",
+            help="Run the edges in one shared process per core, to save memory (default: with more than "
+            f"{pools.MOST_UNPOOLED} edges).",
             show_default=False,
         ),
     ] = None,
     clients_per_gpu: Annotated[
         int | None,
         typer.Option(
-            help="The most clients on one GPU at a time, in all runs of a sweep together. Further clients "
-            "take turns in a pool (default: no limit).",
+            help="Allow at most N clients on a GPU at a time, while the others wait (default: no limit).",
             min=1,
         ),
     ] = None,
@@ -72,15 +80,15 @@ def simulate(
         list[str] | None,
         typer.Option(
             metavar="NAME=A,B",
-            help="Run once with each value of a setting of the app, of a field spec.PATH, or of "
-            "partition.alpha, partition.edges or partition.seed. Repeat it for "
-            f"all combinations, up to {sweep_settings.MAX_RUNS:,}.",
+            help="Run once for each value of an app setting, a spec.PATH field, or partition.alpha, .edges "
+            f"or .seed. Repeat it for a grid of up to {sweep_settings.MAX_RUNS:,} runs.",
         ),
     ] = None,
     parallel: Annotated[
         int | None,
         typer.Option(
-            help="With --sweep: the runs at a time, each with its own memory (default: by the cores).",
+            help=f"How many runs of a sweep execute at a time, up to {sweep_settings.MAX_PARALLEL} (default: "
+            "depends on the cores).",
             min=1,
             max=sweep_settings.MAX_PARALLEL,
         ),
@@ -92,22 +100,22 @@ def simulate(
         Path | None,
         typer.Option(
             metavar="DIR",
-            help="Keep all files of the processes in this directory, private keys included.",
+            help="Keep all of the processes' files in this directory, including private keys.",
         ),
     ] = None,
     timeout: Annotated[
         float | None,
         times.option(
-            "Store the last model and stop after this time, such as 90s or 2h (default: when nothing "
-            "has happened for 5m longer than a round's deadline)."
+            "Store the last model and stop after this time, such as 90s or 2h (default: once nothing has "
+            "happened for a round's deadline plus 5m)."
         ),
     ] = None,
     resume: Annotated[
         bool,
         typer.Option(
             "--resume",
-            help="Continue the latest run that was interrupted or timed out, with its options. DIR may name "
-            "the run or its federation. With --sweep, repeat only the runs that have not completed.",
+            help="Continue the run in DIR, or else the latest unfinished run. With --sweep, repeat only the "
+            "runs that did not complete.",
         ),
     ] = False,
     drills: Annotated[
@@ -115,14 +123,18 @@ def simulate(
         typer.Option(
             "--drill",
             metavar="EDGE@ROUND",
-            help="Kill this edge, EDGE.gate or `aggregator` when this round has begun; can be repeated.",
+            help="Kill an edge, EDGE.gate or `aggregator` when the round begins. Can be repeated.",
         ),
     ] = None,
     logs: options.Logs = False,
     port: Annotated[
         int,
         typer.Option(
-            help="The coordinator's port (default: any that is free).", min=0, max=65535, show_default=False
+            help="The coordinator's port (default: any free port).",
+            metavar="PORT",
+            min=0,
+            max=65535,
+            show_default=False,
         ),
     ] = 0,
     track: options.TrackerUrl = None,
@@ -131,7 +143,7 @@ def simulate(
         typer.Option(
             "--metrics-port",
             metavar="PORT",
-            help="Serve Prometheus metrics at 127.0.0.1:PORT/metrics while the training runs.",
+            help="Serve Prometheus metrics at 127.0.0.1:PORT/metrics during the training.",
             min=1,
             max=65535,
         ),
@@ -140,48 +152,47 @@ def simulate(
         bool,
         typer.Option(
             "--offline",
-            help="Block downloads by the app's libraries, as on a cluster, where clients reach only a gate.",
+            help="Block downloads by the app's libraries, as a cluster does.",
         ),
     ] = False,
     private: Annotated[
         bool,
         typer.Option(
             "--private",
-            help="Train with differential privacy: datasets without spec.privacy get that of "
-            "DIR/edges/privacy.yaml, or else epsilon 3 for each row. The model is then compared with that "
-            "of a run without privacy.",
+            help="Train with differential privacy, and compare with a run without it. Datasets without "
+            "spec.privacy use DIR/edges/privacy.yaml, or epsilon 3 per row.",
         ),
     ] = False,
     masks: Annotated[
         bool,
         typer.Option(
             "--masks",
-            help="Let each owner demand secure aggregation among all edges. The hub then reads only their "
-            "sums, and a small edge can add its rare classes and levels.",
+            help="Require secure aggregation among all edges, so that the hub sees only their sums.",
         ),
     ] = False,
     on: Annotated[
         Where,
         typer.Option(
             "--on",
-            help=(
-                "Where to run: process, as processes without Kubernetes; bare or kind, on real clusters on "
-                "this machine."
-            ),
+            help="Where to run: process (without Kubernetes), or on local clusters with bare or kind.",
+            metavar="WHERE",
         ),
     ] = Where.PROCESS,
     kubernetes: Annotated[
-        str, typer.Option(metavar="MINOR", help="With --on bare or kind: the minor version of Kubernetes.")
+        str, typer.Option(metavar="MINOR", help="The minor version of Kubernetes, such as 1.34.")
     ] = "",
     node_image: lab.NodeImage = "",
     keep_lab: Annotated[
         bool,
-        typer.Option("--keep-lab", help="With --on bare or kind: keep the clusters for the next run."),
+        typer.Option(
+            "--keep-lab", help="Keep the clusters for the next run, and print how to reach and remove them."
+        ),
     ] = False,
     page: Annotated[
         bool,
         typer.Option(
-            "--ui", help="Show the run in the web UI. In a terminal, the command then runs until Ctrl-C."
+            "--ui",
+            help="Show the run in the web UI. In a terminal, the command then keeps running until Ctrl-C.",
         ),
     ] = False,
     owned_edge: Annotated[
@@ -189,17 +200,28 @@ def simulate(
         typer.Option(
             "--as-owner",
             metavar="EDGE",
-            help="Play the owner of this edge: open its web UI, and let the training wait for your approval.",
+            help="Act as this edge's owner: open its web UI, and make the training wait for your approval.",
         ),
     ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Run a whole federation on this machine.
 
-    Without DIR, four hospitals of the example learn to recognise heart disease. In a terminal,
-    `breakpoint()` in the app stops there.
+    Without DIR, this trains the bundled example, in which four hospitals learn to predict heart disease. In a
+    terminal, you can debug your app by calling `breakpoint()` in it. In a pipe or a log file, -v adds each
+    step of each edge.
 
-    Examples: `hanse simulate`, `hanse simulate simulations/hospitals --drill zurich@3`
+    Examples:
+        # Train the example
+        hanse simulate
+        # Train your own project for five rounds
+        hanse simulate my-project --set spec.app.runConfig.num-server-rounds=5
+        # Try two learning rates
+        hanse simulate my-project --sweep learning-rate=0.1,0.5
+        # Kill an edge in round 3 to see the training recover
+        hanse simulate simulations/hospitals --drill zurich@3
+        # Run on real clusters, and keep them afterwards
+        hanse simulate simulations/hospitals --on kind --keep-lab
     """
     session = options.session()
     request = checkpoints.Request(

@@ -25,17 +25,19 @@ def sign(
     key: Annotated[
         Path,
         typer.Option(
-            metavar="FILE", help=f"A private key of cosign, OpenSSL or OpenSSH: {signatures.KINDS_OF_KEYS}."
+            metavar="FILE", help=f"A cosign, OpenSSL or OpenSSH private key: {signatures.KINDS_OF_KEYS}."
         ),
     ],
     review: Annotated[
         signatures.Result | None,
         typer.Option(
-            case_sensitive=False, help="Sign a review with this result. Only Approved counts as a signature."
+            case_sensitive=False,
+            help="Sign a review with this result. Only an approval counts as a signature.",
+            metavar="RESULT",
         ),
     ] = None,
-    reviewer: Annotated[str, typer.Option(metavar="NAME", help="Who has read the app.")] = "",
-    note: Annotated[str, typer.Option(metavar="TEXT", help="What the reviewer has found.")] = "",
+    reviewer: Annotated[str, typer.Option(metavar="NAME", help="Who reviewed the app.")] = "",
+    note: Annotated[str, typer.Option(metavar="TEXT", help="What the reviewer found.")] = "",
     to: Annotated[
         Path | None,
         typer.Option(
@@ -44,13 +46,19 @@ def sign(
     ] = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Sign this version of an app, or a review of it. A signature does not change the app's digest.
+    """Sign this version of an app, or a review of it.
 
-    `hanse apply` and `hanse simulate` send the files in APP/.signatures along. They are Sigstore bundles,
-    which cosign verifies; an Ed25519 key without --review gives Flower's format. The password of an encrypted
-    key comes from COSIGN_PASSWORD or the terminal.
+    A signature does not change the app's digest, and `hanse apply` and `hanse simulate` send those in
+    APP/.signatures along with the app. Signatures are Sigstore bundles that cosign can verify, except that an
+    Ed25519 key without --review produces Flower's format.
 
-    Example: `hanse app sign mine/app --key cosign.key --review Approved --reviewer "Ada Byron"`
+    The password of an encrypted key comes from COSIGN_PASSWORD or a prompt.
+
+    Examples:
+        # Sign an app
+        hanse app sign mine/app --key cosign.key
+        # Sign a review that approves it
+        hanse app sign mine/app --key cosign.key --review Approved --reviewer "Ethics board"
     """
     if app.is_dir() and review is None:  # a lock that came later would change the signed digest
         packing.lock_for_any_training(options.session(), app)
@@ -64,16 +72,19 @@ def verify(
     app: _App,
     keys: Annotated[
         list[Path],
-        typer.Option("--key", metavar="FILE", help="A public key, as PEM or of OpenSSH; can be repeated."),
+        typer.Option("--key", metavar="FILE", help="A public key in PEM or OpenSSH format. Can be repeated."),
     ],
     signature_paths: options.Signatures = None,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Check an app's signatures and reviews as an edge does, without a network.
+    """Check an app's signatures and reviews, as an edge does.
 
-    The exit code is 0 if one of the keys has signed or approved this version, and none has rejected it.
+    This needs no network. The exit code is 0 if one of the keys has signed or approved this version, and none
+    has rejected it.
 
-    Example: `hanse app verify mine/app --key ethics-board.pub`
+    Examples:
+        # Check an app against a reviewer's key
+        hanse app verify mine/app --key ethics-board.pub
     """
     result = signing.verify(app, keys, signature_paths or ())
     digest, verified, problem = result.digest, result.verified, result.problem

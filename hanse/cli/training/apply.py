@@ -13,7 +13,7 @@ import typer
 
 from federation.kube import client
 from hanse.apps import packing
-from hanse.cli.common import options, output, times
+from hanse.cli.common import help_pages, options, output, times
 from hanse.cli.training import watch
 from hanse.hub import restarts, submission
 from hanse.session.errors import Refused
@@ -28,15 +28,25 @@ class DryRun(enum.StrEnum):
     SERVER = "server"
 
 
+@help_pages.grouped(
+    {
+        "Training": "--filename --namespace --set --signature --all-wheels --dry-run --yes",
+        "Following": "--no-watch --timeout --logs",
+    }
+)
 def apply(
     file: Annotated[
         str,
         typer.Argument(
-            metavar="[FILE|DIR]", help="The training's manifest, or the directory with its training.yaml."
+            metavar="[FILE|DIR]",
+            help="The training's manifest, or the directory that contains its training.yaml.",
         ),
     ] = "",
     filename: Annotated[
-        str, typer.Option("-f", "--filename", metavar="FILE", help="The same as the argument FILE.")
+        str,
+        typer.Option(
+            "-f", "--filename", metavar="FILE", help="The same as the FILE argument, as in kubectl."
+        ),
     ] = "",
     namespace: Annotated[
         str,
@@ -44,7 +54,7 @@ def apply(
             "-n",
             "--namespace",
             metavar="NAMESPACE",
-            help="Apply it in this namespace (default: the manifest's).",
+            help="The namespace to apply it in (default: the manifest's).",
         ),
     ] = "",
     settings: options.Settings = None,
@@ -53,11 +63,13 @@ def apply(
         DryRun,
         typer.Option(
             "--dry-run",
-            help="Apply nothing: check and pack here (--dry-run=client) or on the hub (--dry-run=server).",
+            help="Apply nothing, and only check and pack: here with --dry-run or --dry-run=client, or on the "
+            "hub with --dry-run=server (default: none).",
+            metavar="MODE",
         ),
     ] = DryRun.NONE,
     no_watch: Annotated[
-        bool, typer.Option("--no-watch", help="Return at once instead of showing the progress.")
+        bool, typer.Option("--no-watch", help="Return immediately instead of showing the progress.")
     ] = False,
     timeout: Annotated[
         float | None, times.option("Stop watching after this time, such as 10m (default: never).")
@@ -67,8 +79,8 @@ def apply(
         typer.Option(
             "-y",
             "--yes",
-            help="Do not ask before a training is replaced, or a namespace is created. A training is not "
-            "replaced if that would delete the only copy of its finished rounds.",
+            help="Replace a training or create a namespace without asking. Hanse still refuses to delete the "
+            "only copy of finished rounds.",
         ),
     ] = False,
     all_processors: Annotated[
@@ -76,24 +88,28 @@ def apply(
         typer.Option(
             "--all-wheels",
             "--all-processors",
-            help="Upload the app's wheels for each architecture and Python version, with and without a GPU "
-            "(default: those that the training needs on the hub and its clusters).",
+            help="Upload the app's wheels for every architecture and Python version, with and without a GPU "
+            "(default: only those that the hub and its clusters need).",
         ),
     ] = False,
     logs: options.Logs = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Pack an app, submit its FederatedTraining to the hub, and show the progress.
+    """Submit a FederatedTraining to the hub, and follow it.
 
-    Ctrl-C ends the display and not the training. Fields that others have changed meanwhile, such as
-    `suspend: true`, keep their values.
+    This packs the app and applies it along with the manifest. Fields that others have changed in the
+    meantime, such as `suspend: true`, keep their values. Ctrl-C stops watching, but does not stop the
+    training.
 
-    After a change of the app or its settings, the training starts again at round 1. A stored model stays
-    until `spec.model.keepRounds` newer ones have trained at least as long. `hanse logs --previous` shows the
-    log of the previous attempt. The command asks before it ends a training that runs, or deletes finished
-    rounds.
+    If you change the app or its settings, the training starts over at round 1, and the command asks before it
+    stops a running training or deletes finished rounds. A stored model is kept until `spec.model.keepRounds`
+    newer ones have trained at least as long. `hanse logs --previous` shows the log of the previous attempt.
 
-    Examples: `hanse apply simulations/hospitals --logs`, `hanse apply -f training.yaml --dry-run`
+    Examples:
+        # Submit a project, and show the app's output
+        hanse apply simulations/hospitals --logs
+        # Check a manifest without applying it
+        hanse apply -f training.yaml --dry-run
     """
     session = options.session(form)
     if bool(file) == bool(filename):

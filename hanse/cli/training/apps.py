@@ -17,7 +17,12 @@ from hanse.edge.membership import edge_manifests
 from hanse.session.errors import Refused
 
 app = groups.group(
-    "app", "Lock, pack and sign Flower apps.", "hanse app manifests simulations/hospitals/training.yaml"
+    "app",
+    "Lock, pack and sign Flower apps.",
+    {
+        "Pin an app's dependencies": "hanse app lock simulations/digits-torch/app",
+        "Print a training for kubectl or GitOps": "hanse app manifests simulations/hospitals/training.yaml",
+    },
 )
 app.command("sign")(app_signing.sign)
 app.command("verify")(app_signing.verify)
@@ -34,18 +39,23 @@ def lock(
         Path, typer.Argument(metavar="DIR", help="The app's directory, with its pyproject.toml.")
     ],
     upgrade: Annotated[
-        bool, typer.Option("--upgrade", help="Forget the locked versions, and choose them again.")
+        bool, typer.Option("--upgrade", help="Ignore the locked versions, and resolve them again.")
     ] = False,
     check: Annotated[
-        bool, typer.Option("--check", help="Write nothing, and fail if the lock is missing or stale.")
+        bool, typer.Option("--check", help="Fail if the lock is missing or stale, without writing anything.")
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Write an app's pylock.toml: its packages, declared files, models and datasets, each by hash.
+    """Pin an app's dependencies in pylock.toml.
 
-    The app then runs with the same packages in a simulation and on every cluster, and its digest covers them.
+    The lock file lists the app's packages, declared files, models and datasets by hash. The app then runs
+    with the same packages in a simulation and on every cluster, and its digest covers them.
 
-    Example: `hanse app lock simulations/digits-torch/app`
+    Examples:
+        # Lock an app
+        hanse app lock simulations/digits-torch/app
+        # Check in CI that the lock is current
+        hanse app lock simulations/digits-torch/app --check
     """
     if check and upgrade:
         raise Refused("--check writes nothing, so it cannot upgrade; leave one of the two out")
@@ -67,16 +77,23 @@ def build(
         Path | None, typer.Option("--to", metavar="FILE", help="Write the packed app to this file.")
     ] = None,
     config_map: Annotated[
-        str, typer.Option(metavar="NAME", help="Print a ConfigMap with the packed app.")
+        str,
+        typer.Option(metavar="NAME", help="Print a ConfigMap with this name that contains the packed app."),
     ] = "",
     namespace: Annotated[
         str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The ConfigMap's namespace.")
     ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Pack an app and print its digest. The same files give the same digest on every machine.
+    """Pack an app, and print its digest.
 
-    Example: `hanse app build simulations/hospitals/app --config-map hospitals-app -n cardiology`
+    The same files produce the same digest on every machine.
+
+    Examples:
+        # Pack an app into a file
+        hanse app build simulations/hospitals/app --to hospitals.fab
+        # Print it as a ConfigMap
+        hanse app build simulations/hospitals/app --config-map hospitals-app -n cardiology
     """
     session = options.session()
     packing.lock_for_any_training(session, directory)
@@ -102,15 +119,17 @@ def build(
 def manifests(
     file: Annotated[
         Path,
-        typer.Argument(metavar="FILE", help="A training's manifest, with the app in a directory beside it."),
+        typer.Argument(metavar="FILE", help="A training's manifest, with the app in a directory next to it."),
     ],
 ) -> None:
-    """Print a training for a cluster, with its app packed into a ConfigMap and pinned by digest.
+    """Print a training with its app packed into a ConfigMap.
 
-    The output does not contain the namespace, because `kubectl delete -f` would delete it with all other
-    trainings and models. Create it with `hanse teams create`.
+    The app is pinned by digest. The output omits the namespace, because `kubectl delete -f` would delete it
+    along with all other trainings and models. Create it with `hanse teams create`.
 
-    Example: `hanse app manifests simulations/hospitals/training.yaml | kubectl apply --server-side -f -`
+    Examples:
+        # Submit a training with kubectl
+        hanse app manifests simulations/hospitals/training.yaml | kubectl apply --server-side -f -
     """
     session = options.session()
     loaded = api_manifests.load_file(file)

@@ -15,16 +15,18 @@ def serve(
         bool,
         typer.Option(
             "--allow-changes",
-            help="Offer to suspend and resume trainings too. Each change asks the user for confirmation.",
+            help="Also allow it to suspend and resume trainings. You are asked to confirm each change.",
         ),
     ] = False,
 ) -> None:
-    """Give an AI assistant read access to the hub's trainings, rounds, clusters, datasets and models.
+    """Give an AI assistant read access to the hub.
 
-    It speaks the Model Context Protocol on standard input and output; an assistant starts it. It has the
-    permissions of the kubeconfig.
+    The assistant starts this command, which speaks the Model Context Protocol on standard input and output.
+    It can read trainings, rounds, clusters, datasets and models with the permissions of your kubeconfig.
 
-    Example: `claude mcp add hanse -- hanse mcp --context hub`
+    Examples:
+        # Register the hub with an assistant
+        claude mcp add hanse -- hanse mcp --context hub
     """
     session = options.session()
     try:

@@ -16,29 +16,27 @@ from hanse.hub import journals
 app = groups.group(
     "journal",
     "Show or verify a training's journal.",
-    "hanse journal show cardiology/hospitals",
+    {"See what happened in each round": "hanse journal show cardiology/hospitals"},
 )
 
 Where = Annotated[
     str,
     typer.Argument(
         metavar="[DIR|TRAINING]",
-        help="A journal's directory, the directory of `hanse simulate --keep`, or a training: NAMESPACE/NAME"
-        " on a cluster; NAME, NAMESPACE/NAME or uid with --keep DIR (default: the latest run).",
+        help="A journal's directory, a directory from `hanse simulate --keep`, or NAMESPACE/NAME on a "
+        "cluster (default: the latest run). With --keep, also a training's NAME or uid.",
     ),
 ]
 Keep = Annotated[
     Path | None,
-    typer.Option(
-        "--keep", metavar="DIR", help="Look for journals below this directory (default: hanse-runs/)."
-    ),
+    typer.Option("--keep", metavar="DIR", help="Look for journals in this directory (default: hanse-runs/)."),
 ]
 Claim = Annotated[
     str,
     typer.Option(
         "--claim",
         metavar="CLAIM",
-        help="The PVC with journals of trainings whose models are stored elsewhere.",
+        help="The PVC that holds the journals of trainings whose models are stored elsewhere.",
     ),
 ]
 CLAIM = "hanse-models"
@@ -53,11 +51,15 @@ def show(
     claim: Claim = CLAIM,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show what happened in each round: messages, replies, whether they counted, and restarts.
+    """Show the messages, replies and restarts of each round.
 
-    Changes nothing, and works while the training runs. Exit codes: 0 read, 2 not readable.
+    This changes nothing, and works while the training is running. Exit codes: 0 read, 2 not readable.
 
-    Examples: `hanse journal show ./run`, `hanse journal show cardiology/hospitals -o json`
+    Examples:
+        # Read the journal of `hanse simulate --keep run`
+        hanse journal show ./run
+        # Read a journal on the hub
+        hanse journal show cardiology/hospitals -o json
     """
     session = options.session()
     if namespace:
@@ -89,11 +91,14 @@ def verify(
     claim: Claim = CLAIM,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Check every entry and array of a journal, and whether the training can resume from it.
+    """Check that a training can resume from its journal.
 
-    Changes nothing, and works while the training runs. Exit codes: 0 intact, 1 damaged, 2 not readable.
+    This verifies every entry and array. It changes nothing, and works while the training is running. Exit
+    codes: 0 intact, 1 damaged, 2 not readable.
 
-    Examples: `hanse journal verify ./run`, `hanse journal verify cardiology/hospitals`
+    Examples:
+        # Check a journal on the hub
+        hanse journal verify cardiology/hospitals
     """
     session = options.session()
     if namespace:

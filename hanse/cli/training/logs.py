@@ -28,33 +28,47 @@ def show(
         str,
         typer.Option(
             "--from",
-            help="Show only this process: aggregator, coordinator, EDGE, EDGE.gate or EDGE.client; on a "
-            "cluster: aggregator, client or EDGE.client.",
+            help="Show only one process. Simulations have aggregator, coordinator, EDGE, EDGE.gate and "
+            "EDGE.client, and clusters have aggregator, client and EDGE.client.",
+            metavar="PROCESS",
         ),
     ] = "",
     tail: Annotated[
-        int, typer.Option(help="Show only this many lines from the end of each log (default: all).", min=0)
+        int,
+        typer.Option(
+            help="Show only the last N lines of each log, or all with -1 (default: all). Unlike in kubectl, "
+            "0 also shows all lines.",
+            min=-1,
+        ),
     ] = 0,
     follow: Annotated[
-        bool, typer.Option("-f", "--follow", help="On a cluster: show new lines until the training ends.")
+        bool,
+        typer.Option("-f", "--follow", help="Stream new lines until the training ends (only on a cluster)."),
     ] = False,
     previous: Annotated[
-        bool, typer.Option("-p", "--previous", help="On the hub: show the log of the previous attempt.")
+        bool, typer.Option("-p", "--previous", help="Show the log of the previous attempt (only on the hub).")
     ] = False,
     edge_namespace: Annotated[
-        str, typer.Option("--edge-namespace", metavar="NAMESPACE", help="At an edge: where its agent is.")
+        str,
+        typer.Option(
+            "--edge-namespace", metavar="NAMESPACE", help="The agent's namespace, when run at an edge."
+        ),
     ] = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show the logs of a simulation, or of a training on a cluster.
+    """Show the logs of a simulation or a training.
 
-    On the hub, it shows the aggregator's log, with what the ClientApps print where their owners let it
-    leave. The whole log of a client stays at its edge, where its owner reads it with the same command until
-    a week after its end.
+    On the hub, this shows the aggregator's log, including the output of ClientApps whose owners allow it to
+    leave. A client's full log stays at its edge, where the owner can read it with the same command for a week
+    after the client exits.
 
-    Examples: `hanse logs --from zurich.client --tail 20`, `hanse logs cardiology/hospitals -f`
+    Examples:
+        # Follow a training on the hub
+        hanse logs cardiology/hospitals -f
+        # Show the end of one client's log in the latest simulation
+        hanse logs --from zurich.client --tail 20
     """
-    session = options.session()
+    session, tail = options.session(), max(tail, 0)
 
     def on_line(process: str, line: str) -> None:
         if form.is_document:

@@ -39,13 +39,19 @@ def show(
         typer.Option(
             "-o",
             "--output",
-            help="text, wide (with bytes and drift), json, yaml, or csv (a row for each cluster and phase).",
+            help="The output format: text, wide (with bytes and drift), json, yaml, or csv (one row per "
+            "cluster and phase).",
+            metavar="FORMAT",
         ),
     ] = Output.TEXT,
 ) -> None:
-    """Show all finished rounds of a training or a simulation.
+    """Show the finished rounds of a training or a simulation.
 
-    Examples: `hanse trainings rounds cardiology/hospitals`, `hanse trainings rounds hanse-runs/RUN -o csv`
+    Examples:
+        # Show a training's rounds
+        hanse trainings rounds cardiology/hospitals
+        # Export the rounds of the latest simulation of hospitals
+        hanse trainings rounds hospitals -o csv
     """
     from hanse.hub import histories  # the other commands of this group do not wait for these
     from hanse.results import run_finder

@@ -15,13 +15,19 @@ def track(
     name: Annotated[str, typer.Argument(metavar="RUN", help=f"{options.SIMULATION}.")],
     to: Annotated[
         str,
-        typer.Option(metavar="URL", help="As for `hanse simulate --track` (default: the run's tracker)."),
+        typer.Option(
+            metavar="URL", help="An MLflow server, or wandb://ENTITY/PROJECT (default: the run's tracker)."
+        ),
     ] = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Log a finished simulation to MLflow or Weights & Biases, sending only what is missing there.
+    """Log a finished simulation to MLflow or Weights & Biases.
 
-    Example: `hanse track hanse-runs/hospitals-20261222-100000-1 --to http://127.0.0.1:5000`
+    Only what the tracker does not have yet is sent.
+
+    Examples:
+        # Log the latest simulation of hospitals to a local MLflow server
+        hanse track hospitals --to http://127.0.0.1:5000
     """
     session = options.session()
     run = run_finder.simulation(session, name)

@@ -1,7 +1,8 @@
-"""`hanse trainings`: list, describe, suspend, resume, retrain and delete trainings on the hub."""
+"""`hanse trainings`: list, describe, suspend, resume, stop, retrain and delete trainings on the hub."""
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from typing import Annotated, Any
@@ -10,40 +11,98 @@ import typer
 
 from federation.models import app_metrics, training_status
 from federation.models.training_view import Training
-from hanse.cli.common import groups, options, output, times
+from hanse.cli.common import groups, listings, options, output, times
 from hanse.cli.training import rounds, usage_table, watch
 from hanse.display import failure_report, tables
-from hanse.hub import trainings
+from hanse.hub import selectors, trainings
+from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 app = groups.group(
     "trainings",
-    "List, describe, suspend, resume, retrain and delete trainings, and show their rounds.",
-    "hanse trainings list -A",
+    "List, describe, pause, stop and delete trainings.\n\nTo start a FederatedTraining, use `hanse apply`. "
+    "To follow it, use `hanse watch` or `hanse logs -f`.",
+    {
+        "List the trainings of all namespaces": "hanse trainings list -A",
+        "See why a training is waiting": "hanse trainings describe cardiology/hospitals",
+        "Follow it until it ends": "hanse watch cardiology/hospitals",
+        "Delete it": "hanse trainings delete cardiology/hospitals",
+    },
 )
+
+
+Everywhere = Annotated[
+    bool, typer.Option("-A", "--all-namespaces", help="List the trainings of all namespaces.")
+]
 
 
 @app.command("list", connects=True)
 def show(
     namespace: options.Namespace = "",
-    everywhere: Annotated[
-        bool, typer.Option("-A", "--all-namespaces", help="List the trainings of all namespaces.")
-    ] = False,
-    form: output.Form = output.Output.TEXT,
+    everywhere: Everywhere = False,
+    labels: options.Selector = "",
+    form: listings.Form = listings.Output.TEXT,
 ) -> None:
     """List trainings with their phase, round and main metric.
 
-    Examples: `hanse trainings list -n cardiology`, `hanse trainings list -A -o wide`
+    Examples:
+        # List a team's trainings
+        hanse trainings list -n cardiology
+        # List all trainings with more columns
+        hanse trainings list -A -o wide
+        # Print the names of those with a label
+        hanse trainings list -l study=heart -o name
     """
-    session = options.session()
-    listed = session.run(trainings.listed, namespace, everywhere=everywhere)
-    if_empty = f"there is no training; start one with: {session.command('apply', 'FILE')}"
+    get(None, namespace, everywhere, labels, form)
+
+
+@app.command("get", connects=True)
+def get(
+    typed_names: Annotated[
+        list[str] | None,
+        typer.Argument(
+            metavar="[TRAINING...]", help="The trainings, as NAMESPACE/NAME or NAME (default: all)."
+        ),
+    ] = None,
+    namespace: options.Namespace = "",
+    everywhere: Everywhere = False,
+    labels: options.Selector = "",
+    form: listings.Form = listings.Output.TEXT,
+) -> None:
+    """Show one or more trainings, or list all.
+
+    JSON and YAML contain a summary of the status. For the whole resource, use `kubectl get
+    federatedtraining`.
+
+    Examples:
+        # Show one training
+        hanse trainings get hospitals -n cardiology
+        # Print its status as JSON
+        hanse trainings get cardiology/hospitals -o json
+    """
+    session, selector = options.session(), selectors.read(labels)
+    listings.refuse_names_with_selector(typed_names, labels)
+    if typed_names and everywhere:
+        raise Refused("a training cannot be found by name in all namespaces; pass it as NAMESPACE/NAME")
+    if typed_names:
+        names = dict.fromkeys(session.training_name(name, namespace) for name in typed_names)
+        listed = [session.run(trainings.get, name) for name in names]
+    else:
+        listed = [
+            training
+            for training in session.run(trainings.listed, namespace, everywhere=everywhere)
+            if selector.matches(training.resource["metadata"].get("labels") or {})
+        ]
+    subject = f"training with the labels {labels}" if labels else "training"
+    if_empty = f"there is no {subject}; start one with: {session.command('apply', 'FILE')}"
     if not everywhere:
         where = namespace or session.own_namespace()
         command = session.command("trainings", "list", "-A")
-        if_empty = f"there is no training in namespace {where}; see those of all namespaces with: {command}"
-    rows = [_row(training, everywhere=everywhere) for training in listed]
-    output.listing(form, list(map(document, listed)), rows, if_empty, wide=("REASON", "DATASET", "MODEL"))
+        if_empty = f"there is no {subject} in namespace {where}; see those of all namespaces with: {command}"
+    has_namespaces = everywhere or len({training.namespace for training in listed}) > 1
+    rows = [_row(training, everywhere=has_namespaces) for training in listed]
+    documents, wide = list(map(document, listed)), ("REASON", "DATASET", "MODEL")
+    listings.show(form, documents, rows, if_empty, wanted=typed_names, name_field="training", wide=wide)
 
 
 @app.command("describe", connects=True)
@@ -52,9 +111,11 @@ def describe(
     namespace: options.Namespace = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Show a training's state, the state of each of its clusters, and what to do next.
+    """Show a training's state, its clusters and the next step.
 
-    Example: `hanse trainings describe cardiology/hospitals`
+    Examples:
+        # See why a training is waiting
+        hanse trainings describe cardiology/hospitals
     """
     session = options.session()
     name = session.training_name(training, namespace)
@@ -72,9 +133,13 @@ def suspend(
     namespace: options.Namespace = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Stop all pods of a training. `hanse trainings resume` continues it in the same round.
+    """Pause a training by stopping all of its pods.
 
-    Example: `hanse trainings suspend cardiology/hospitals`
+    `hanse trainings resume` continues it in the same round.
+
+    Examples:
+        # Pause a training
+        hanse trainings suspend cardiology/hospitals
     """
     session = options.session()
     training = session.training_name(training, namespace)
@@ -92,7 +157,9 @@ def resume(
 ) -> None:
     """Continue a suspended training in the same round.
 
-    Example: `hanse trainings resume cardiology/hospitals`
+    Examples:
+        # Continue a training
+        hanse trainings resume cardiology/hospitals
     """
     session = options.session()
     training = session.training_name(training, namespace)
@@ -101,15 +168,57 @@ def resume(
     output.result(form, message, {"training": training, "suspend": False})
 
 
+@app.command("stop", connects=True)
+def stop(
+    training: options.TrainingName,
+    namespace: options.Namespace = "",
+    yes: Annotated[
+        bool, typer.Option("-y", "--yes", help="Stop without asking, even if finished rounds would be lost.")
+    ] = False,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """End a training early, and keep its last model.
+
+    This sets spec.stop, which cannot be undone. To pause a training instead, use `hanse trainings suspend`.
+
+    A suspended or waiting training cannot store a model, so the command asks first if finished rounds would
+    be lost.
+
+    Examples:
+        # End a training whose model is good enough
+        hanse trainings stop cardiology/hospitals
+    """
+    from hanse.hub import stopping  # the other commands do not wait for the planner's import
+
+    session = options.session()
+    training = session.training_name(training, namespace)
+    try:
+        before = session.run(stopping.stop, training, may_lose_rounds=yes)
+    except stopping.WouldLoseRounds as loss:
+        if not sys.stdin.isatty():
+            raise Refused(f"{loss}. To stop it anyway, add --yes") from None
+        if not typer.confirm(f"{loss}.\nStop it anyway?", err=True):
+            raise Refused("nothing was stopped") from None
+        before = session.run(stopping.stop, training, may_lose_rounds=True)
+    message = f"{training} is stopping; follow it with: {session.command('watch', training)}"
+    if before.has_ended:
+        message = f"{training} has already ended ({before.phase})"
+    output.result(form, message, {"training": training, "stop": True})
+
+
 @app.command("retry", connects=True)
 def retry(
     training: options.TrainingName,
     namespace: options.Namespace = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Continue a failed training from the round in which it failed, once you have fixed the cause.
+    """Continue a failed training from the round that failed.
 
-    Example: `hanse trainings retry cardiology/hospitals`
+    Fix the cause first, which `hanse trainings describe` shows.
+
+    Examples:
+        # Continue after a failure
+        hanse trainings retry cardiology/hospitals
     """
     session = options.session()
     training = session.training_name(training, namespace)
@@ -136,9 +245,13 @@ def retrain(
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Start a new run of a training that has ended. A running or suspended training is skipped.
+    """Start a new run of a training that has ended.
 
-    Example: `hanse trainings retrain cardiology/hospitals --service heart-risk`
+    A training that is running or suspended is skipped.
+
+    Examples:
+        # Retrain from the model that a service has accepted
+        hanse trainings retrain cardiology/hospitals --service heart-risk
     """
     from hanse.hub import retraining  # the other commands do not wait for the planner's import
 
@@ -160,15 +273,21 @@ def retrain(
 def delete(
     typed_names: Annotated[
         list[str],
-        typer.Argument(metavar="TRAINING…", help="The trainings, as NAMESPACE/NAME or NAME with -n."),
+        typer.Argument(metavar="TRAINING…", help="The trainings, as NAMESPACE/NAME or NAME."),
     ],
     namespace: options.Namespace = "",
     yes: Annotated[bool, typer.Option("-y", "--yes", help="Delete without asking.")] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Delete trainings and their packed apps after confirmation. Stored models are kept.
+    """Delete trainings and their packed apps, after confirmation.
 
-    Example: `hanse trainings delete cardiology/hospitals`
+    Stored models are kept.
+
+    Examples:
+        # Delete a training
+        hanse trainings delete cardiology/hospitals
+        # Delete it from a script
+        hanse trainings delete hospitals -n cardiology --yes
     """
     session = options.session()
     names = [session.training_name(name, namespace) for name in dict.fromkeys(typed_names)]

@@ -37,27 +37,38 @@ def ui(
     ] = None,
     namespace: options.Namespace = "",
     edge: Annotated[
-        str, typer.Option(metavar="NAME", help="Show this edge of the simulation RUN, as its owner sees it.")
+        str, typer.Option(metavar="NAME", help="Show this edge of the simulation as its owner sees it.")
     ] = "",
     port: Annotated[
         int,
         typer.Option(
-            help="The port on 127.0.0.1 (default: any that is free).", min=0, max=65535, show_default=False
+            help="The port on 127.0.0.1 (default: any free port).",
+            metavar="PORT",
+            min=0,
+            max=65535,
+            show_default=False,
         ),
     ] = 0,
     no_browser: Annotated[
-        bool, typer.Option("--no-browser", help="Only print the address, without opening a browser.")
+        bool, typer.Option("--no-browser", help="Print the address without opening a browser.")
     ] = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Open the web UI for trainings, rounds and clusters. Press Ctrl-C to stop it.
+    """Open the web UI for trainings, rounds and clusters.
 
-    It shows the simulations below hanse-runs/, and what your kubeconfig lets you read on a hub. With the
-    kubeconfig of an edge, it shows the owner's view: what waits for an approval, what runs, and what has
-    left. -n then names the agent's namespace (default: hanse). The address works in one browser.
+    The UI shows the simulations in hanse-runs/, and whatever your kubeconfig allows you to read on a hub. Its
+    address works in one browser only. Press Ctrl-C to stop it.
 
-    Examples: `hanse ui`, `hanse ui hanse-runs/*`, `hanse ui cardiology/hospitals`,
-    `hanse ui hospitals --edge zurich`
+    With an edge's kubeconfig, it shows the owner's view: what is waiting for approval, what is running, and
+    what has left the edge. In that case, -n is the agent's namespace (default: hanse).
+
+    Examples:
+        # List all runs
+        hanse ui
+        # Open a training on the hub
+        hanse ui cardiology/hospitals
+        # See a simulated edge as its owner would
+        hanse ui hospitals --edge zurich
     """
     session = options.session()
     directories, trainings = _runs_and_trainings(session, names or [], namespace)

@@ -24,9 +24,15 @@ def watch(
     logs: options.Logs = False,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Follow a training's progress until it ends. The exit code is 0 if it completed.
+    """Follow a training's progress until it ends.
 
-    Example: `hanse watch cardiology/hospitals`
+    The exit code is 0 if the training completed. Ctrl-C stops watching, but does not stop the training.
+
+    Examples:
+        # Follow a training
+        hanse watch cardiology/hospitals
+        # Wait up to an hour for it in a script
+        hanse watch cardiology/hospitals --timeout 1h -o json
     """
     session = options.session(form)
     to_the_end(session, session.training_name(training, namespace), timeout, form, shows_logs=logs)

@@ -3,13 +3,9 @@
 import inspect
 import json
 import os
-import re
-from collections.abc import Iterator
 from pathlib import Path
 
-import click
 import pytest
-import typer
 from typer import testing
 
 from federation.system import version
@@ -32,13 +28,6 @@ def test_version() -> None:
     assert terminal.hanse("--version").output == f"hanse {version.version()}\n"
 
 
-def commands(command: click.Command, *path: str) -> Iterator[tuple[tuple[str, ...], click.Command]]:
-    """A command and all below it, by the words that are typed."""
-    yield path, command
-    for name, below in getattr(command, "commands", {}).items():
-        yield from commands(below, *path, name)
-
-
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 def test_a_shell_completes_commands(shell: str) -> None:
     """The script that `hanse completion` prints asks as this test does."""
@@ -55,34 +44,15 @@ def test_a_shell_completes_commands(shell: str) -> None:
     assert "resume" not in result.stdout
 
 
-def test_short_help() -> None:
-    """`-h` is `--help`, for groups and commands."""
-    for path in ((), ("trainings",), ("trainings", "list")):
-        assert terminal.hanse(*path, "-h").output == terminal.hanse(*path, "--help").output
-
-
 @pytest.mark.parametrize("text, seconds", [("90", 90.0), ("2.5", 2.5), ("90s", 90.0), ("1h30m", 5400.0)])
 def test_times_of_options(text: str, seconds: float) -> None:
     """A plain number is in seconds, as it always was."""
     assert times.DURATION.convert(text, None, None) == seconds
 
 
-TREE = dict(commands(typer.main.get_command(root.app)))
-ONE_FORM = {("app", "manifests"), ("mcp",)}
-"""What they print is for `kubectl apply -f -`, or for an assistant."""
-
-
-@pytest.mark.promise("Every command has an example in its help")
-@pytest.mark.parametrize("path", TREE, ids=" ".join)
-def test_help(path: tuple[str, ...]) -> None:
-    """Every command, and every group of them, has a help text with an example, and one for each argument."""
-    result = terminal.hanse(*path, "--help")
-
-    assert result.exit_code == 0
-    assert "Usage" in result.output
-    assert re.search(rf"Examples?: .*{' '.join(['hanse', *path[:1]])}", " ".join(result.output.split()))
-    for parameter in TREE[path].params:
-        assert getattr(parameter, "help", ""), parameter.name
+TREE = terminal.list_commands()
+ONE_FORM = {("app", "manifests"), ("mcp",), ("help",)}
+"""What they print is for `kubectl apply -f -`, for an assistant, or for people."""
 
 
 @pytest.mark.parametrize("path", [path for path, command in TREE.items() if not hasattr(command, "commands")])

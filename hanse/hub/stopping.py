@@ -1,0 +1,33 @@
+"""Ends a training early by setting `spec.stop`, which cannot be undone."""
+
+from __future__ import annotations
+
+from federation.api.reasons import TrainingPhase
+from federation.models.training_view import KIND, Training
+from hanse.hub import restarts, trainings
+from hanse.session.errors import Refused
+from hanse.session.session import Session
+
+
+class WouldLoseRounds(Refused):
+    """The training has finished rounds, but no aggregator that could store their model."""
+
+
+async def stop(session: Session, name: str, *, may_lose_rounds: bool) -> Training:
+    """Set `spec.stop`, and return the training as it was before. Raises: Refused, WouldLoseRounds."""
+    training = await trainings.get(session, name)
+    if training.phase == TrainingPhase.STOPPED or training.spec.get("stop"):
+        return training
+    if training.has_ended:  # the field would only prevent a retry
+        raise Refused(f"{name} has already ended ({training.phase}), so there is nothing to stop")
+    if restarts.loses_rounds_at_stop(training) and not may_lose_rounds:
+        step = "wait until it is running"
+        if training.is_suspended:
+            step = f"run `{session.command('trainings', 'resume', name)}` and {step}"
+        raise WouldLoseRounds(
+            f"{name} is {training.phase} in round {training.current_round} and cannot store its model now, "
+            f"so stopping it discards the rounds that are in no stored model. To keep them, {step}"
+        )
+    change = {"metadata": {"uid": training.uid}, "spec": {"stop": True}}
+    await session.api.patch(KIND, training.name, training.namespace, change)
+    return training
