@@ -104,7 +104,9 @@ class _Hanse(LazyGroup):
             group = self.get_command(ctx, args[1]) if args[1:] else None
             has_verb = isinstance(group, click.Group) and args[0] in group.commands
             noun = group.name if group is not None and has_verb else "trainings"
-            raise click.UsageError(f"the resource comes before the verb, as in `hanse {noun} {args[0]}`", ctx)
+            raise click.UsageError(
+                f"no such command {args[0]!r}; the resource comes first, as in `hanse {noun} {args[0]}`", ctx
+            )
         return super().resolve_command(ctx, args)
 
 
