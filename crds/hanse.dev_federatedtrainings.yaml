@@ -75,29 +75,33 @@ spec:
                   maxLength: 52
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
             spec:
-              description: spec describes the training. Required. May change at any time.
+              description: spec is the desired state of the training. Required. Can be updated at any time.
               properties:
                 app:
-                  description: app is the Flower app. Required. May change until the training has started.
+                  description: app specifies the Flower app to run. Required. Cannot be updated once the training
+                    has started, unless the training has ended and retrainPolicy is OnChange.
                   properties:
                     source:
-                      description: source specifies where the app comes from. Required. May change until the training
-                        has started.
+                      description: source specifies where the app comes from. Required. Cannot be updated once the
+                        training has started, unless the training has ended and retrainPolicy is OnChange.
                       properties:
                         configMap:
-                          description: configMap takes a packed app from a ConfigMap of this namespace. No default.
-                            May change until the training has started.
+                          description: configMap references a ConfigMap in the same namespace that holds the packed
+                            app. Cannot be updated once the training has started, unless the training has ended
+                            and retrainPolicy is OnChange.
                           properties:
                             name:
-                              description: name is the ConfigMap's name. Required. At most 253 characters. May change
-                                until the training has started.
+                              description: name is the name of the ConfigMap. Required. Limited to 253 characters.
+                                Cannot be updated once the training has started, unless the training has ended and
+                                retrainPolicy is OnChange.
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                               type: string
                             key:
-                              description: key is the key that holds the packed app. Default "app.fab". At most
-                                253 characters. May change until the training has started.
+                              description: key is the key that holds the packed app. Defaults to "app.fab". Limited
+                                to 253 characters. Cannot be updated once the training has started, unless the training
+                                has ended and retrainPolicy is OnChange.
                               default: app.fab
                               maxLength: 253
                               minLength: 1
@@ -107,19 +111,22 @@ spec:
                             - name
                           type: object
                         image:
-                          description: image names the modules of an app that is installed in the image. No default.
-                            May change until the training has started.
+                          description: image specifies the modules of an app that is installed in the image. Cannot
+                            be updated once the training has started, unless the training has ended and retrainPolicy
+                            is OnChange.
                           properties:
                             clientApp:
-                              description: clientApp is the ClientApp as module:attribute. Required. At most 512
-                                characters. May change until the training has started.
+                              description: clientApp is the import path of the ClientApp, as module:attribute. Required.
+                                Limited to 512 characters. Cannot be updated once the training has started, unless
+                                the training has ended and retrainPolicy is OnChange.
                               maxLength: 512
                               pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*$
                               type: string
                             serverApp:
-                              description: serverApp is the ServerApp as module:attribute. If unset, spec.strategy
-                                defines the ServerApp. No default. At most 512 characters. May change until the
-                                training has started.
+                              description: serverApp is the import path of the ServerApp, as module:attribute. If
+                                unset, spec.strategy defines the ServerApp. Limited to 512 characters. Cannot be
+                                updated once the training has started, unless the training has ended and retrainPolicy
+                                is OnChange.
                               maxLength: 512
                               pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*$
                               type: string
@@ -128,11 +135,13 @@ spec:
                           type: object
                         oci:
                           description: oci is not supported, and the hub does not accept a training that sets it.
-                            Use configMap or image. No default. May change until the training has started.
+                            Use configMap or image. Cannot be updated once the training has started, unless the
+                            training has ended and retrainPolicy is OnChange.
                           properties:
                             reference:
-                              description: reference is unused. Required. At most 1024 characters. May change until
-                                the training has started.
+                              description: reference is unused. Required. Limited to 1024 characters. Cannot be
+                                updated once the training has started, unless the training has ended and retrainPolicy
+                                is OnChange.
                               maxLength: 1024
                               minLength: 1
                               type: string
@@ -140,9 +149,10 @@ spec:
                             - reference
                           type: object
                         path:
-                          description: path is a directory with the app, relative to the manifest's file. Simulations
-                            read it, and `hanse apply` packs it into a ConfigMap. It does not work with kubectl.
-                            No default. At most 4096 characters. May change until the training has started.
+                          description: path is the app's directory, relative to the manifest. Simulations read it,
+                            and `hanse apply` packs it into a ConfigMap. It does not work with kubectl. Limited
+                            to 4096 characters. Cannot be updated once the training has started, unless the training
+                            has ended and retrainPolicy is OnChange.
                           maxLength: 4096
                           minLength: 1
                           type: string
@@ -153,27 +163,29 @@ spec:
                             given).size() == 1'
                     digest:
                       description: digest is the SHA-256 that the packed app must have. If unset, any digest is
-                        accepted. status.app.digest has the app's. No default. At most 71 characters. May change
-                        until the training has started.
+                        accepted. The actual digest is reported in status.app.digest. Limited to 71 characters.
+                        Cannot be updated once the training has started, unless the training has ended and retrainPolicy
+                        is OnChange.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
                     packages:
-                      description: packages is set by `hanse apply` if the app's lock lists packages or files. A
-                        hub that cannot deliver them does not know this field, and so refuses the training. No default.
-                        One of Locked. May change at any time.
+                      description: 'packages is set by `hanse apply` if the app''s lock file lists packages or files.
+                        A hub that cannot deliver them does not know this field, and therefore rejects the training.
+                        Possible values: Locked. Can be updated at any time.'
                       enum:
                         - Locked
                       type: string
                     flower:
-                      description: flower is set by `hanse apply` to the version of Flower in the app's lock, if
-                        the lock has one. A hub that cannot run such an app does not know this field, and so refuses
-                        the training. No default. At most 128 characters. May change at any time.
+                      description: flower is set by `hanse apply` to the Flower version in the app's lock file,
+                        if there is one. A hub that cannot run such an app does not know this field, and therefore
+                        rejects the training. Limited to 128 characters. Can be updated at any time.
                       maxLength: 128
                       type: string
                     runConfig:
-                      description: runConfig overrides the app's own configuration, key by key, with text, numbers
-                        and booleans. No default. At most 256 entries. May change until the training has started.
+                      description: runConfig overrides individual keys of the app's run config. Values can be strings,
+                        numbers or booleans. Limited to 256 entries. Cannot be updated once the training has started,
+                        unless the training has ended and retrainPolicy is OnChange.
                       additionalProperties:
                         maxItems: 0
                         maxLength: 4096
@@ -185,9 +197,9 @@ spec:
                     - source
                   type: object
                 signatures:
-                  description: 'signatures are signatures and reviews of the app, each as JSON text: a Sigstore
-                    bundle, or a signature of Flower. Edges check them. `hanse apply` adds those in the app''s directory
-                    .signatures. No default. At most 16 items. May change at any time.'
+                  description: signatures are signatures and reviews of the app, which edges verify. Each is a JSON
+                    string that holds a Sigstore bundle or a Flower signature. `hanse apply` adds those in the app's
+                    .signatures directory. Limited to 16 items. Can be updated at any time.
                   items:
                     maxLength: 8192
                     type: string
@@ -195,29 +207,30 @@ spec:
                   type: array
                   x-kubernetes-list-type: atomic
                 strategy:
-                  description: strategy defines the ServerApp of an app that has only a ClientApp. No default. Cannot
-                    change after creation, except its rounds.
+                  description: strategy defines the ServerApp of an app that has only a ClientApp. Apart from its
+                    rounds, it cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                   properties:
                     name:
-                      description: 'name is a strategy of flwr.serverapp.strategy, or FedBuff, or Evaluation. Evaluation
-                        trains nothing, and replaces the app''s own ServerApp: clients evaluate the model in spec.model.from.
-                        Required. At most 128 characters. Cannot change after creation.'
+                      description: 'name is the name of a strategy in flwr.serverapp.strategy, or FedBuff, or Evaluation.
+                        Evaluation replaces the app''s own ServerApp and trains nothing: the clients only evaluate
+                        the model in spec.model.from. Required. Limited to 128 characters. Cannot be updated, unless
+                        the training has ended and retrainPolicy is OnChange.'
                       maxLength: 128
                       minLength: 1
                       pattern: ^[A-Za-z_][A-Za-z0-9_.:]*$
                       type: string
                     rounds:
-                      description: rounds is the number of rounds. Required. Range 1 to 1000000. May change to a
-                        larger number at any time; applies from the next round.
+                      description: rounds is the number of rounds. Required. Must be between 1 and 1000000. Can
+                        be increased at any time, which takes effect in the next round.
                       maximum: 1000000
                       minimum: 1
                       type: integer
                       format: int32
                     parameters:
-                      description: parameters are the strategy's parameters, for example fraction-train. train-config.NAME
-                        and evaluate-config.NAME are sent to the ClientApp with each message. initial-arrays names
-                        the function that returns the first model. No default. At most 256 entries. Cannot change
-                        after creation.
+                      description: parameters are passed to the strategy, for example fraction-train. Keys of the
+                        form train-config.NAME and evaluate-config.NAME are sent to the ClientApp with each message,
+                        and initial-arrays specifies the function that returns the initial model. Limited to 256
+                        entries. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       additionalProperties:
                         maxItems: 0
                         maxLength: 4096
@@ -230,31 +243,32 @@ spec:
                     - rounds
                   type: object
                 dataset:
-                  description: dataset is the dataset that an edge must offer, by name. Required. At most 63 characters.
-                    Cannot change after creation.
+                  description: dataset is the name of the dataset that an edge must offer in order to participate.
+                    Required. Limited to 63 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                    is OnChange.
                   maxLength: 63
                   minLength: 1
                   pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                   type: string
                 purpose:
-                  description: purpose tells the owners what their data are used for. Their rules can match it,
-                    and their audit logs record it. After a change, clients restart and owners must approve again.
-                    No default. At most 300 characters. May change at any time.
+                  description: purpose tells data owners what their data is used for. Their rules can match it,
+                    and their audit logs record it. An update restarts the clients and requires new approvals. Limited
+                    to 300 characters. Can be updated at any time.
                   maxLength: 300
                   minLength: 1
                   type: string
                 clusters:
-                  description: clusters specifies which clusters take part, and how many. May change at any time;
-                    applies from the next round.
+                  description: clusters specifies which clusters participate, and how many. Updates take effect
+                    in the next round.
                   properties:
                     selector:
-                      description: selector selects clusters by the labels of their EdgeCluster; an empty one selects
-                        all. Each also has the label `hanse.dev/cluster` with its name. May change at any time;
-                        applies from the next round.
+                      description: selector is a label selector over EdgeClusters. An empty selector matches all
+                        of them. Every cluster also has the `hanse.dev/cluster` label, whose value is its name.
+                        Updates take effect in the next round.
                       properties:
                         matchLabels:
-                          description: matchLabels are labels that must all match. No default. At most 64 entries.
-                            May change at any time.
+                          description: matchLabels is a map of labels that must all match. Limited to 64 entries.
+                            Can be updated at any time.
                           additionalProperties:
                             maxLength: 63
                             pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -262,20 +276,20 @@ spec:
                           maxProperties: 64
                           type: object
                         matchExpressions:
-                          description: matchExpressions are requirements that must all be met. No default. At most
-                            32 items. May change at any time.
+                          description: matchExpressions are requirements that must all be met. Limited to 32 items.
+                            Can be updated at any time.
                           items:
                             properties:
                               key:
-                                description: key is the label's key. Required. At most 317 characters. May change
-                                  at any time.
+                                description: key is the label key that the requirement applies to. Required. Limited
+                                  to 317 characters. Can be updated at any time.
                                 maxLength: 317
                                 minLength: 1
                                 pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                                 type: string
                               operator:
-                                description: operator is how the label is compared. Required. One of In, NotIn,
-                                  Exists, DoesNotExist. May change at any time.
+                                description: 'operator is the key''s relationship to the values. Possible values:
+                                  In, NotIn, Exists, DoesNotExist. Required. Can be updated at any time.'
                                 enum:
                                   - In
                                   - NotIn
@@ -283,8 +297,8 @@ spec:
                                   - DoesNotExist
                                 type: string
                               values:
-                                description: values are the values to compare with. No default. At most 64 items.
-                                  May change at any time.
+                                description: values are the values to compare with. Limited to 64 items. Can be
+                                  updated at any time.
                                 items:
                                   maxLength: 63
                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -307,26 +321,26 @@ spec:
                       type: object
                       default: {}
                     minimum:
-                      description: minimum is how many clusters are needed to start and in every round. Default
-                        1. Range 1 to 1000. May change at any time; applies from the next round.
+                      description: minimum is the number of clusters that are required to start, and to complete
+                        each round. Defaults to 1. Must be between 1 and 1000. Updates take effect in the next round.
                       default: 1
                       maximum: 1000
                       minimum: 1
                       type: integer
                       format: int32
                     maximum:
-                      description: maximum is how many clusters take part at most. Default 1000. Range 1 to 1000.
-                        May change at any time; applies from the next round.
+                      description: maximum is the maximum number of clusters that participate. Defaults to 1000.
+                        Must be between 1 and 1000. Updates take effect in the next round.
                       default: 1000
                       maximum: 1000
                       minimum: 1
                       type: integer
                       format: int32
                     trainOnly:
-                      description: trainOnly is the one cluster that gets the app's Train messages. If unset, all
-                        clusters get them. The other clusters answer queries, and evaluate this cluster's model,
-                        its local-only baseline. `hanse report --compare` sets it. No default. At most 63 characters.
-                        Cannot change after creation.
+                      description: trainOnly is the only cluster that receives the app's Train messages. The other
+                        clusters answer queries and evaluate its model, which is its local-only baseline. If unset,
+                        all clusters train. `hanse report --compare` sets this field. Limited to 63 characters.
+                        Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
@@ -341,56 +355,58 @@ spec:
                     minimum: 1
                     maximum: 1000
                 round:
-                  description: round specifies how long a round waits, and for how many clusters. May change at
-                    any time; applies from the next round.
+                  description: round specifies how long a round waits, and for how many clusters. Updates take effect
+                    in the next round.
                   properties:
                     deadlineSeconds:
-                      description: deadlineSeconds is how long a round waits for replies to a message, in seconds.
-                        Default 600. Range 1 to 86400. May change at any time; applies from the next round.
+                      description: deadlineSeconds is the number of seconds that a round waits for the replies to
+                        a message. Defaults to 600. Must be between 1 and 86400. Updates take effect in the next
+                        round.
                       default: 600
                       maximum: 86400
                       minimum: 1
                       type: integer
                       format: int32
                     deadlineFrom:
-                      description: deadlineFrom specifies when deadlineSeconds begins. Defaults to Sending. With
-                        DownloadEnd it begins for each cluster when its download ends or stalls. The app's own timeout
-                        and graceSeconds still apply. No default. One of Sending, DownloadEnd. May change at any
-                        time; applies from the next round.
+                      description: 'deadlineFrom specifies when deadlineSeconds starts counting. With DownloadEnd,
+                        it starts for each cluster when its download finishes or stalls. The app''s own timeout
+                        and graceSeconds still apply. Defaults to Sending. Possible values: Sending, DownloadEnd.
+                        Updates take effect in the next round.'
                       enum:
                         - Sending
                         - DownloadEnd
                       type: string
                     minimumFraction:
-                      description: minimumFraction is the fraction of the asked clusters that must reply before
-                        the deadline, as a decimal number from 0 to 1. clusters.minimum applies as well. Default
-                        "0". At most 11 characters. May change at any time; applies from the next round.
+                      description: minimumFraction is the fraction of the sampled clusters that must reply before
+                        the deadline, as a decimal number from 0 to 1. It applies in addition to clusters.minimum.
+                        Defaults to "0". Limited to 11 characters. Updates take effect in the next round.
                       default: '0'
                       maxLength: 11
                       pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                       type: string
                     graceSeconds:
-                      description: graceSeconds is how long a round waits for stragglers once it has enough replies
-                        (clusters.minimum and minimumFraction), in seconds. If unset, it waits until the deadline.
-                        No default. Range 0 to 86400. May change at any time; applies from the next round.
+                      description: graceSeconds is the number of seconds that a round waits for stragglers once
+                        it has enough replies for clusters.minimum and minimumFraction. If unset, the round waits
+                        until the deadline. Must be between 0 and 86400. Updates take effect in the next round.
                       maximum: 86400
                       minimum: 0
                       type: integer
                       format: int32
                     overProvisionFraction:
-                      description: overProvisionFraction is how many more clusters the app asks than a round uses,
-                        as a decimal number from 0 to 1. With "0.3" and 13 asked clusters, the round ends after
-                        the first 10 valid replies. It uses at least clusters.minimum and minimumFraction. Default
-                        "0". At most 11 characters. May change at any time; applies from the next round.
+                      description: overProvisionFraction is the fraction of extra clusters that the app samples
+                        beyond those that a round uses, as a decimal number from 0 to 1. For example, with "0.3"
+                        and 13 sampled clusters, the round ends after the first 10 valid replies. A round always
+                        satisfies clusters.minimum and minimumFraction. Defaults to "0". Limited to 11 characters.
+                        Updates take effect in the next round.
                       default: '0'
                       maxLength: 11
                       pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                       type: string
                     lateReplies:
-                      description: lateReplies specifies what happens to replies that arrive after the end of their
-                        round. With NextRound, a straggler finishes the training message that is on its way. With
-                        Discard, its download stops. Default "Discard". One of Discard, NextRound. May change at
-                        any time; applies from the next round.
+                      description: 'lateReplies specifies what happens to replies that arrive after their round
+                        has ended. With NextRound, a straggler finishes the training message that is in flight.
+                        With Discard, its download is canceled. Possible values: Discard, NextRound. Defaults to
+                        "Discard". Updates take effect in the next round.'
                       enum:
                         - Discard
                         - NextRound
@@ -403,24 +419,25 @@ spec:
                     overProvisionFraction: '0'
                     lateReplies: Discard
                 client:
-                  description: client configures the process that runs the ClientApp at each edge. May change at
-                    any time; applies to processes that start afterwards.
+                  description: client configures the process that runs the ClientApp at each edge. Updates apply
+                    to processes that start afterwards.
                   properties:
                     image:
-                      description: image is the container image, preferably by digest as NAME@sha256:..., which
-                        owners' policies can require. Defaults to the image of the edge's version of Hanse. No default.
-                        At most 1024 characters. Cannot change after creation.
+                      description: image is the client's container image. Prefer a digest (NAME@sha256:...), which
+                        owners' policies can require. Defaults to the image of the Hanse version that the edge runs.
+                        Limited to 1024 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                        is OnChange.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     resources:
-                      description: resources are the resources of the client on each edge. A change replaces a client
-                        that has not started yet, or that runs under an egress policy (`release`). May change at
-                        any time; applies to processes that start afterwards.
+                      description: resources are the compute resources of the client on each edge. An update replaces
+                        clients that have not started yet, and clients that run under an egress policy (`release`).
+                        Updates apply to processes that start afterwards.
                       properties:
                         requests:
-                          description: requests are what the scheduler reserves, such as cpu and memory. No default.
-                            At most 32 entries. May change at any time; applies to processes that start afterwards.
+                          description: requests are the compute resources that the scheduler reserves, such as cpu
+                            and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                           additionalProperties:
                             anyOf:
                               - type: integer
@@ -431,9 +448,8 @@ spec:
                           maxProperties: 32
                           type: object
                         limits:
-                          description: limits are the most that the process may use, such as cpu and memory. No
-                            default. At most 32 entries. May change at any time; applies to processes that start
-                            afterwards.
+                          description: limits are the maximum compute resources that the process may use, such as
+                            cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                           additionalProperties:
                             anyOf:
                               - type: integer
@@ -446,37 +462,37 @@ spec:
                       type: object
                       default: {}
                     maximumRestarts:
-                      description: maximumRestarts is how often a client that has ended unexpectedly is restarted
-                        before its cluster fails. The count starts over when the client makes progress, or after
-                        it has run for ten minutes. The field also limits how often a train message that has raised
-                        an exception is sent again. Default 3. Range 0 to 1000. May change at any time; applies
-                        to processes that start afterwards.
+                      description: maximumRestarts is the number of times that a client is restarted after exiting
+                        unexpectedly, before its cluster is marked as failed. The count resets when the client makes
+                        progress or has run for ten minutes. This field also limits how often a train message is
+                        retried after it raised an exception. Defaults to 3. Must be between 0 and 1000. Updates
+                        apply to processes that start afterwards.
                       default: 3
                       maximum: 1000
                       minimum: 0
                       type: integer
                       format: int32
                     processes:
-                      description: processes is the number of ranks on which the ClientApp runs in the client's
-                        pod, as under torchrun. Defaults to 1, which starts no ranks. No default. Range 1 to 64.
-                        Cannot change after creation.
+                      description: processes is the number of ranks that run the ClientApp in the client's pod,
+                        as with torchrun. Defaults to 1, which runs it without ranks. Must be between 1 and 64.
+                        Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       maximum: 64
                       minimum: 1
                       type: integer
                       format: int32
                     overrides:
-                      description: overrides give some clusters other resources or processes. The first entry that
-                        matches a cluster counts. No default. At most 32 items. May change at any time; applies
-                        to processes that start afterwards.
+                      description: overrides give some clusters different resources or processes. The first entry
+                        that matches a cluster applies. Limited to 32 items. Updates apply to processes that start
+                        afterwards.
                       items:
                         properties:
                           selector:
-                            description: selector selects clusters, as spec.clusters.selector does. Required. May
-                              change at any time; applies to processes that start afterwards.
+                            description: selector selects the clusters to which this override applies, in the same
+                              way as spec.clusters.selector. Required. Updates apply to processes that start afterwards.
                             properties:
                               matchLabels:
-                                description: matchLabels are labels that must all match. No default. At most 64
-                                  entries. May change at any time.
+                                description: matchLabels is a map of labels that must all match. Limited to 64 entries.
+                                  Can be updated at any time.
                                 additionalProperties:
                                   maxLength: 63
                                   pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -484,20 +500,21 @@ spec:
                                 maxProperties: 64
                                 type: object
                               matchExpressions:
-                                description: matchExpressions are requirements that must all be met. No default.
-                                  At most 32 items. May change at any time.
+                                description: matchExpressions are requirements that must all be met. Limited to
+                                  32 items. Can be updated at any time.
                                 items:
                                   properties:
                                     key:
-                                      description: key is the label's key. Required. At most 317 characters. May
-                                        change at any time.
+                                      description: key is the label key that the requirement applies to. Required.
+                                        Limited to 317 characters. Can be updated at any time.
                                       maxLength: 317
                                       minLength: 1
                                       pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                                       type: string
                                     operator:
-                                      description: operator is how the label is compared. Required. One of In, NotIn,
-                                        Exists, DoesNotExist. May change at any time.
+                                      description: 'operator is the key''s relationship to the values. Possible
+                                        values: In, NotIn, Exists, DoesNotExist. Required. Can be updated at any
+                                        time.'
                                       enum:
                                         - In
                                         - NotIn
@@ -505,8 +522,8 @@ spec:
                                         - DoesNotExist
                                       type: string
                                     values:
-                                      description: values are the values to compare with. No default. At most 64
-                                        items. May change at any time.
+                                      description: values are the values to compare with. Limited to 64 items. Can
+                                        be updated at any time.
                                       items:
                                         maxLength: 63
                                         pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -528,13 +545,13 @@ spec:
                                 x-kubernetes-list-type: atomic
                             type: object
                           resources:
-                            description: resources replace all of spec.client.resources, both requests and limits.
-                              No default. May change at any time; applies to processes that start afterwards.
+                            description: resources replaces spec.client.resources entirely, including both requests
+                              and limits. Updates apply to processes that start afterwards.
                             properties:
                               requests:
-                                description: requests are what the scheduler reserves, such as cpu and memory. No
-                                  default. At most 32 entries. May change at any time; applies to processes that
-                                  start afterwards.
+                                description: requests are the compute resources that the scheduler reserves, such
+                                  as cpu and memory. Limited to 32 entries. Updates apply to processes that start
+                                  afterwards.
                                 additionalProperties:
                                   anyOf:
                                     - type: integer
@@ -545,8 +562,8 @@ spec:
                                 maxProperties: 32
                                 type: object
                               limits:
-                                description: limits are the most that the process may use, such as cpu and memory.
-                                  No default. At most 32 entries. May change at any time; applies to processes that
+                                description: limits are the maximum compute resources that the process may use,
+                                  such as cpu and memory. Limited to 32 entries. Updates apply to processes that
                                   start afterwards.
                                 additionalProperties:
                                   anyOf:
@@ -559,9 +576,9 @@ spec:
                                 type: object
                             type: object
                           processes:
-                            description: processes replaces spec.client.processes. A client that has state keeps
-                              its ranks. No default. Range 1 to 64. May change at any time; applies to processes
-                              that start afterwards.
+                            description: processes replaces spec.client.processes. A client that already has state
+                              keeps its number of ranks. Must be between 1 and 64. Updates apply to processes that
+                              start afterwards.
                             maximum: 64
                             minimum: 1
                             type: integer
@@ -576,10 +593,10 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     stopAfterIdleSeconds:
-                      description: stopAfterIdleSeconds is how long a client may have no open message before its
-                        edge stops it, which frees its GPUs. The next message starts it again with its saved state,
-                        but without its module variables. If unset, a client runs until the training ends. No default.
-                        Range 1 to 86400. May change at any time; running clients are replaced.
+                      description: stopAfterIdleSeconds is the number of seconds without an open message after which
+                        the edge stops a client to free its GPUs. The next message restarts the client with its
+                        saved state, but without its module variables. If unset, clients run until the training
+                        ends. Must be between 1 and 86400. An update replaces the running clients.
                       maximum: 86400
                       minimum: 1
                       type: integer
@@ -589,23 +606,23 @@ spec:
                     resources: {}
                     maximumRestarts: 3
                 server:
-                  description: server is the training's aggregator. May change at any time; applies to processes
-                    that start afterwards.
+                  description: server configures the aggregator, which runs the ServerApp on the hub. Updates apply
+                    to processes that start afterwards.
                   properties:
                     image:
-                      description: image is the container image, preferably by digest as NAME@sha256:...; the hub
-                        administrator must allow it. Defaults to the hub's image. No default. At most 1024 characters.
-                        Cannot change after creation.
+                      description: image is the aggregator's container image, preferably with a digest (NAME@sha256:...).
+                        The hub administrator must allow it. Defaults to the hub's image. Limited to 1024 characters.
+                        Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     resources:
-                      description: resources are the resources of the aggregator on the hub. May change at any time;
-                        applies to processes that start afterwards.
+                      description: resources are the compute resources of the aggregator on the hub. Updates apply
+                        to processes that start afterwards.
                       properties:
                         requests:
-                          description: requests are what the scheduler reserves, such as cpu and memory. No default.
-                            At most 32 entries. May change at any time; applies to processes that start afterwards.
+                          description: requests are the compute resources that the scheduler reserves, such as cpu
+                            and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                           additionalProperties:
                             anyOf:
                               - type: integer
@@ -616,9 +633,8 @@ spec:
                           maxProperties: 32
                           type: object
                         limits:
-                          description: limits are the most that the process may use, such as cpu and memory. No
-                            default. At most 32 entries. May change at any time; applies to processes that start
-                            afterwards.
+                          description: limits are the maximum compute resources that the process may use, such as
+                            cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                           additionalProperties:
                             anyOf:
                               - type: integer
@@ -631,23 +647,25 @@ spec:
                       type: object
                       default: {}
                     data:
-                      description: data are files that only the ServerApp reads, such as a test set. context.node_config["data"]
-                        is their directory, which is read-only on a cluster. No default. Cannot change after creation.
+                      description: data specifies files that only the ServerApp reads, such as a test set. The app
+                        finds their directory in context.node_config["data"]. It is read-only on a cluster. Cannot
+                        be updated, unless the training has ended and retrainPolicy is OnChange.
                       properties:
                         path:
-                          description: path is the directory that simulations read, relative to the manifest's file.
-                            Without a volume beside it, `hanse apply` packs its files into a ConfigMap, at most
-                            1 MiB. No default. At most 4096 characters. Cannot change after creation.
+                          description: path is the directory that simulations read, relative to the manifest. If
+                            no volume is specified, `hanse apply` packs its files into a ConfigMap, which can hold
+                            up to 1 MiB. Limited to 4096 characters. Cannot be updated, unless the training has
+                            ended and retrainPolicy is OnChange.
                           maxLength: 4096
                           minLength: 1
                           type: string
                         configMap:
-                          description: configMap holds the files when the training runs on a cluster. No default.
-                            Cannot change after creation.
+                          description: configMap references the ConfigMap that holds the files on a cluster. Cannot
+                            be updated, unless the training has ended and retrainPolicy is OnChange.
                           properties:
                             name:
-                              description: name is the ConfigMap's name. Required. At most 253 characters. Cannot
-                                change after creation.
+                              description: name is the name of the ConfigMap. Required. Limited to 253 characters.
+                                Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -656,12 +674,14 @@ spec:
                             - name
                           type: object
                         persistentVolumeClaim:
-                          description: persistentVolumeClaim holds the files when the training runs on a cluster.
-                            It cannot be a PVC for models. No default. Cannot change after creation.
+                          description: persistentVolumeClaim references the PVC that holds the files on a cluster.
+                            It must not be a PVC for models. Cannot be updated, unless the training has ended and
+                            retrainPolicy is OnChange.
                           properties:
                             claimName:
-                              description: claimName is the PersistentVolumeClaim's name. Required. At most 253
-                                characters. Cannot change after creation.
+                              description: claimName is the name of the PersistentVolumeClaim. Required. Limited
+                                to 253 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                                is OnChange.
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -679,47 +699,47 @@ spec:
                       description: envFrom are Secrets and ConfigMaps with environment variables for the ServerApp,
                         such as the address and key of an experiment tracker, as in a container's envFrom. Variables
                         that Hanse sets take precedence. With envFrom, the aggregator can connect to any address.
-                        No default. At most 32 items. May change at any time; applies to processes that start afterwards.
+                        Limited to 32 items. Updates apply to processes that start afterwards.
                       items:
                         properties:
                           prefix:
-                            description: prefix is put before each key to make the variable's name. No default.
-                              At most 253 characters. May change at any time; applies to processes that start afterwards.
+                            description: prefix is prepended to each key to form the name of the variable. Limited
+                              to 253 characters. Updates apply to processes that start afterwards.
                             maxLength: 253
                             pattern: ^[A-Za-z_][A-Za-z0-9_]*$
                             type: string
                           configMapRef:
-                            description: configMapRef takes the variables from a ConfigMap. No default. May change
-                              at any time; applies to processes that start afterwards.
+                            description: configMapRef references the ConfigMap to take the variables from. Updates
+                              apply to processes that start afterwards.
                             properties:
                               name:
-                                description: name is the object's name, in the training's namespace. Required. At
-                                  most 253 characters. May change at any time; applies to processes that start afterwards.
+                                description: name is the name of the object in the training's namespace. Required.
+                                  Limited to 253 characters. Updates apply to processes that start afterwards.
                                 maxLength: 253
                                 minLength: 1
                                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                                 type: string
                               optional:
-                                description: optional lets the aggregator start without the object. Default false.
-                                  May change at any time; applies to processes that start afterwards.
+                                description: optional allows the aggregator to start even if the object does not
+                                  exist. Defaults to false. Updates apply to processes that start afterwards.
                                 type: boolean
                             required:
                               - name
                             type: object
                           secretRef:
-                            description: secretRef takes the variables from a Secret. No default. May change at
-                              any time; applies to processes that start afterwards.
+                            description: secretRef references the Secret to take the variables from. Updates apply
+                              to processes that start afterwards.
                             properties:
                               name:
-                                description: name is the object's name, in the training's namespace. Required. At
-                                  most 253 characters. May change at any time; applies to processes that start afterwards.
+                                description: name is the name of the object in the training's namespace. Required.
+                                  Limited to 253 characters. Updates apply to processes that start afterwards.
                                 maxLength: 253
                                 minLength: 1
                                 pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                                 type: string
                               optional:
-                                description: optional lets the aggregator start without the object. Default false.
-                                  May change at any time; applies to processes that start afterwards.
+                                description: optional allows the aggregator to start even if the object does not
+                                  exist. Defaults to false. Updates apply to processes that start afterwards.
                                 type: boolean
                             required:
                               - name
@@ -733,20 +753,20 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     maximumRestarts:
-                      description: maximumRestarts is how often an aggregator that has crashed is restarted in one
-                        round before the training fails. Drains, evictions and other disruptions by the cluster
-                        do not count. After an aggregator has run for ten minutes, the count starts again. Default
-                        3. Range 0 to 1000. May change at any time; applies to processes that start afterwards.
+                      description: maximumRestarts is the number of times that a crashed aggregator is restarted
+                        within one round before the training fails. Drains, evictions and other disruptions by the
+                        cluster do not count, and the count resets once an aggregator has run for ten minutes. Defaults
+                        to 3. Must be between 0 and 1000. Updates apply to processes that start afterwards.
                       default: 3
                       maximum: 1000
                       minimum: 0
                       type: integer
                       format: int32
                     onDivergence:
-                      description: 'onDivergence specifies what happens if the ServerApp runs again after a crash
-                        and does something else than before: the training fails, or it repeats its work from the
-                        first call that differs. Default "FailTraining". One of FailTraining, RestartRound. May
-                        change at any time; applies to processes that start afterwards.'
+                      description: 'onDivergence specifies what happens if the ServerApp behaves differently when
+                        it is replayed after a crash: either the training fails, or it repeats its work from the
+                        first call that differs. Possible values: FailTraining, RestartRound. Defaults to "FailTraining".
+                        Updates apply to processes that start afterwards.'
                       enum:
                         - FailTraining
                         - RestartRound
@@ -758,14 +778,14 @@ spec:
                     maximumRestarts: 3
                     onDivergence: FailTraining
                 model:
-                  description: model specifies which model is stored, and where. May change at any time; applies
-                    from the next round.
+                  description: model specifies which model is stored, and where. Updates take effect in the next
+                    round.
                   properties:
                     store:
-                      description: 'store is where models are stored: pvc://CLAIM, s3://BUCKET/PREFIX, the URL of
-                        another storage that fsspec supports and whose package is in the aggregator''s image, or
-                        file:// in simulations. Defaults to the hub''s own store. No default. At most 1024 characters.
-                        Cannot change after creation.'
+                      description: 'store is the URL at which models are stored: pvc://CLAIM, s3://BUCKET/PREFIX,
+                        file:// in simulations, or any other storage that fsspec supports if its package is in the
+                        aggregator''s image. Defaults to the hub''s own store. Limited to 1024 characters. Cannot
+                        be updated, unless the training has ended and retrainPolicy is OnChange.'
                       maxLength: 1024
                       minLength: 6
                       pattern: ^[a-z][a-z0-9+.-]*://.+$
@@ -774,20 +794,22 @@ spec:
                       description: endpoint is the URL of S3-compatible storage, for example https://10.0.0.5:9000.
                         It takes precedence over AWS_ENDPOINT_URL of the Secret. If neither is set, Hanse uses Amazon
                         S3. With an IP address, which must not be a Service's, the aggregator can connect only to
-                        this address and the hub; otherwise it can connect to any address. No default. At most 512
-                        characters. Cannot change after creation.
+                        this address and the hub; otherwise it can connect to any address. Limited to 512 characters.
+                        Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       maxLength: 512
                       pattern: ^https?://[^\s/?#@]+/?$
                       type: string
                     credentials:
-                      description: 'credentials is the Secret for the store: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
-                        and if needed AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION, ca.crt. For other stores
-                        it has options.json, a JSON object with the arguments of fsspec''s class. No default. Cannot
-                        change after creation.'
+                      description: credentials references the Secret for the store. For S3, it contains AWS_ACCESS_KEY_ID
+                        and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION
+                        and ca.crt. For other stores, it contains options.json, a JSON object with the arguments
+                        of the fsspec class. Cannot be updated, unless the training has ended and retrainPolicy
+                        is OnChange.
                       properties:
                         secretName:
-                          description: secretName is the Secret's name, in the same namespace. Required. At most
-                            253 characters. Cannot change after creation.
+                          description: secretName is the name of a Secret in the same namespace. Required. Limited
+                            to 253 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                            is OnChange.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -796,37 +818,39 @@ spec:
                         - secretName
                       type: object
                     keepRounds:
-                      description: keepRounds is how many models are kept under the training's name, those of earlier
-                        trainings included. A model never displaces that of a training with more rounds. Default
-                        3. Range 1 to 10000. May change at any time; applies from the next round.
+                      description: keepRounds is the number of models that are kept under the training's name, including
+                        those of earlier trainings. A model never displaces one from a training with more rounds.
+                        Defaults to 3. Must be between 1 and 10000. Updates take effect in the next round.
                       default: 3
                       maximum: 10000
                       minimum: 1
                       type: integer
                       format: int32
                     from:
-                      description: from is the model with which the training starts. Defaults to the app's initial
-                        model. No default. Cannot change after creation.
+                      description: from specifies the model from which the training starts. Defaults to the app's
+                        initial model. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       properties:
                         training:
-                          description: training is an earlier training of the same namespace; in simulations, an
-                            earlier run below hanse-runs/. No default. At most 253 characters. Cannot change after
-                            creation.
+                          description: training is the name of an earlier training in the same namespace. In a simulation,
+                            it refers to an earlier run in hanse-runs/. Limited to 253 characters. Cannot be updated,
+                            unless the training has ended and retrainPolicy is OnChange.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                           type: string
                         url:
-                          description: url is a safetensors file or the directory of a stored model, in any storage
-                            that store supports. It is opened with the endpoint and the credentials of this training.
-                            No default. At most 1024 characters. Cannot change after creation.
+                          description: url is the URL of a safetensors file or of a stored model's directory, in
+                            any storage that spec.model.store supports. It is opened with this training's endpoint
+                            and credentials. Limited to 1024 characters. Cannot be updated, unless the training
+                            has ended and retrainPolicy is OnChange.
                           maxLength: 1024
                           minLength: 6
                           pattern: ^[a-z][a-z0-9+.-]*://.+$
                           type: string
                         sha256:
                           description: sha256 is the SHA-256 that the safetensors file must have. If unset, any
-                            digest is accepted. No default. At most 64 characters. Cannot change after creation.
+                            digest is accepted. Limited to 64 characters. Cannot be updated, unless the training
+                            has ended and retrainPolicy is OnChange.
                           maxLength: 64
                           pattern: ^[0-9a-f]{64}$
                           type: string
@@ -852,17 +876,19 @@ spec:
                           rule: '!has(self.url) || !self.url.matches(''^[^/]*//[^/]*@|[?]'') || self.url.matches(''^abfss?://[^/:@?]+@[^/:@?]+(/[^?]*)?$'')'
                     keep:
                       description: keep stores the model of the best round. If unset, the model of the last round
-                        is stored. No default. Cannot change after creation.
+                        is stored. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       properties:
                         metric:
-                          description: metric is the evaluation metric that is compared, as the app names it. Required.
-                            At most 128 characters. Cannot change after creation.
+                          description: metric is the name of the app's evaluation metric by which rounds are compared.
+                            Required. Limited to 128 characters. Cannot be updated, unless the training has ended
+                            and retrainPolicy is OnChange.
                           maxLength: 128
                           minLength: 1
                           type: string
                         mode:
-                          description: mode specifies whether the largest or smallest value is the best. Required.
-                            One of Max, Min. Cannot change after creation.
+                          description: 'mode specifies whether the largest or the smallest value is best. Possible
+                            values: Max, Min. Required. Cannot be updated, unless the training has ended and retrainPolicy
+                            is OnChange.'
                           enum:
                             - Max
                             - Min
@@ -872,9 +898,10 @@ spec:
                         - mode
                       type: object
                     stopAfterRoundsWithoutGain:
-                      description: 'stopAfterRoundsWithoutGain enables early stopping, and is its patience: the
-                        training ends after this many evaluated rounds that were not better than the best one before
-                        them. No default. Range 1 to 1000000. Cannot change after creation.'
+                      description: 'stopAfterRoundsWithoutGain enables early stopping with this patience: the training
+                        ends after this many evaluated rounds that did not improve on the best round before them.
+                        Must be between 1 and 1000000. Cannot be updated, unless the training has ended and retrainPolicy
+                        is OnChange.'
                       maximum: 1000000
                       minimum: 1
                       type: integer
@@ -904,40 +931,41 @@ spec:
                   default:
                     keepRounds: 3
                 tracking:
-                  description: tracking names experiment trackers that get the training's metrics and its model.
-                    May change at any time.
+                  description: tracking specifies the experiment trackers that receive the training's metrics and
+                    model. Can be updated at any time.
                   properties:
                     mlflow:
-                      description: mlflow logs the training in an MLflow server. No default. May change at any time.
+                      description: mlflow logs the training to an MLflow server. Can be updated at any time.
                       properties:
                         url:
-                          description: url is the server's address, for example https://mlflow.example. Required.
-                            At most 512 characters. May change at any time.
+                          description: url is the URL of the MLflow server, for example https://mlflow.example.
+                            Required. Limited to 512 characters. Can be updated at any time.
                           maxLength: 512
                           minLength: 8
                           pattern: ^https?://[^\s/?#@]+(/[^\s?#@]*)?$
                           type: string
                         experiment:
-                          description: experiment is the experiment's name. Defaults to the training's namespace.
-                            No default. At most 256 characters. May change at any time.
+                          description: experiment is the name of the experiment. Defaults to the training's namespace.
+                            Limited to 256 characters. Can be updated at any time.
                           maxLength: 256
                           minLength: 1
                           type: string
                         registeredModel:
                           description: registeredModel is the name under which the model is registered as a version.
-                            Defaults to NAMESPACE.NAME of the training. No default. At most 256 characters. May
-                            change at any time.
+                            Defaults to NAMESPACE.NAME of the training. Limited to 256 characters. Can be updated
+                            at any time.
                           maxLength: 256
                           minLength: 1
                           pattern: ^[^/:]+$
                           type: string
                         credentials:
-                          description: 'credentials is the Secret for the server: MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD,
-                            or MLFLOW_TRACKING_TOKEN, and if needed ca.crt. No default. May change at any time.'
+                          description: credentials references the Secret for the server. It contains either MLFLOW_TRACKING_USERNAME
+                            and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt. Can be
+                            updated at any time.
                           properties:
                             secretName:
-                              description: secretName is the Secret's name, in the same namespace. Required. At
-                                most 253 characters. May change at any time.
+                              description: secretName is the name of a Secret in the same namespace. Required. Limited
+                                to 253 characters. Can be updated at any time.
                               maxLength: 253
                               minLength: 1
                               pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -951,20 +979,19 @@ spec:
                   type: object
                   default: {}
                 updateChecks:
-                  description: updateChecks are the checks that an update must pass before it counts. May change
-                    at any time; applies to processes that start afterwards.
+                  description: updateChecks specifies the checks that an update must pass before it is aggregated.
+                    Updates apply to processes that start afterwards.
                   properties:
                     maximumNorm:
                       description: maximumNorm is the largest allowed L2 norm of the difference between an update
-                        and the model that was sent, as a decimal number. If unset, the norm is not checked. No
-                        default. At most 42 characters. May change at any time; applies to processes that start
-                        afterwards.
+                        and the model that was sent, as a decimal number. If unset, the norm is not checked. Limited
+                        to 42 characters. Updates apply to processes that start afterwards.
                       maxLength: 42
                       pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                       type: string
                     maximumUpdateBytes:
                       description: maximumUpdateBytes is the maximum size of the arrays in one reply, in bytes.
-                        Default 2147483648. Range 1 to 1099511627776. May change at any time; applies to processes
+                        Defaults to 2147483648. Must be between 1 and 1099511627776. Updates apply to processes
                         that start afterwards.
                       default: 2147483648
                       maximum: 1099511627776
@@ -972,20 +999,20 @@ spec:
                       type: integer
                       format: int64
                     maximumExamples:
-                      description: maximumExamples is the maximum number of examples that a reply may report. Default
-                        1099511627776. Range 1 to 9007199254740992. May change at any time; applies to processes
-                        that start afterwards.
+                      description: maximumExamples is the maximum number of examples that a reply may report. Defaults
+                        to 1099511627776. Must be between 1 and 9007199254740992. Updates apply to processes that
+                        start afterwards.
                       default: 1099511627776
                       maximum: 9007199254740992
                       minimum: 1
                       type: integer
                       format: int64
                     structure:
-                      description: 'structure specifies which arrays a reply to a training message must have. AsSent:
-                        those that were sent, with the same shapes and types (floats of any width and integers can
-                        replace floats, integers of any width can replace integers), or any bytes for an array that
-                        was sent as opaque bytes. Any: no restriction, including opaque bytes, whose values are
-                        not checked. Default "AsSent". One of AsSent, Any. May change at any time; applies to processes
+                      description: 'structure specifies which arrays a reply to a training message must contain.
+                        AsSent requires the arrays that were sent, with the same shapes and types. Floats can be
+                        replaced with floats of any width or with integers, integers with integers of any width,
+                        and opaque bytes with any bytes. Any allows everything, including opaque bytes, whose values
+                        are not checked. Possible values: AsSent, Any. Defaults to "AsSent". Updates apply to processes
                         that start afterwards.'
                       enum:
                         - AsSent
@@ -993,9 +1020,9 @@ spec:
                       type: string
                       default: AsSent
                     onViolation:
-                      description: onViolation specifies whether an update that fails a check is ignored or ends
-                        the training. Default "RefuseUpdate". One of RefuseUpdate, FailTraining. May change at any
-                        time; applies to processes that start afterwards.
+                      description: 'onViolation specifies whether an update that fails a check is ignored or fails
+                        the training. Possible values: RefuseUpdate, FailTraining. Defaults to "RefuseUpdate". Updates
+                        apply to processes that start afterwards.'
                       enum:
                         - RefuseUpdate
                         - FailTraining
@@ -1008,34 +1035,38 @@ spec:
                     structure: AsSent
                     onViolation: RefuseUpdate
                 privacy:
-                  description: privacy is what the training promises to the data's owners. Cannot change after creation.
+                  description: privacy specifies the protections that the training promises to data owners. Cannot
+                    be updated, unless the training has ended and retrainPolicy is OnChange.
                   properties:
                     differentialPrivacy:
-                      description: differentialPrivacy is the promise of differential privacy. Each client then
-                        mixes a secret into the app's seeds, unless its dataset is private. No default. Cannot change
-                        after creation.
+                      description: differentialPrivacy declares the differential privacy that the training promises.
+                        If it is set, each client mixes a secret into the app's seeds, unless its dataset is private.
+                        Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                       properties:
                         epsilon:
-                          description: epsilon is the privacy budget of the whole training. No default. At most
-                            42 characters. Cannot change after creation.
+                          description: epsilon is the privacy budget of the whole training. Limited to 42 characters.
+                            Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                           maxLength: 42
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                           type: string
                         delta:
                           description: delta has no effect, and no edge checks it. A private dataset uses its own
-                            delta. No default. At most 11 characters. Cannot change after creation.
+                            delta. Limited to 11 characters. Cannot be updated, unless the training has ended and
+                            retrainPolicy is OnChange.
                           maxLength: 11
                           pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                           type: string
                         noiseMultiplier:
                           description: noiseMultiplier has no effect. Hanse adds no noise for it, and no edge checks
-                            it. No default. At most 42 characters. Cannot change after creation.
+                            it. Limited to 42 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                            is OnChange.
                           maxLength: 42
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                           type: string
                         clippingNorm:
-                          description: clippingNorm is the L2 norm that updates are clipped to. It has an effect
-                            only on a private dataset. No default. At most 42 characters. Cannot change after creation.
+                          description: clippingNorm is the L2 norm to which updates are clipped. It only has an
+                            effect on a private dataset. Limited to 42 characters. Cannot be updated, unless the
+                            training has ended and retrainPolicy is OnChange.
                           maxLength: 42
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                           type: string
@@ -1046,57 +1077,60 @@ spec:
                           rule: '!has(self.delta) || has(self.epsilon)'
                     secureAggregation:
                       description: 'secureAggregation enables secure aggregation: the gates add random masks to
-                        their updates, which cancel in the sum. So the hub learns only the average of the model''s
+                        their updates that cancel in the sum, so the hub learns only the average of the model''s
                         arrays, and the sum of other arrays and of those in replies to queries. The members are
-                        the 3 to 100 clusters that are connected at the start. All get the same model and config.
-                        Updates are weighted by each dataset''s spec.declare.examples. That count and metrics are
-                        not masked, except metrics with shared noise. A value takes 8 bytes; in float32 arrays of
-                        16,384 values or more it takes 4, and may change by 64 in a round. No default. One of Required.
-                        Cannot change after creation.'
+                        the 3 to 100 clusters that are connected at the start, and all of them receive the same
+                        model and config. Updates are weighted by each dataset''s spec.declare.examples. That count
+                        and metrics are not masked, except metrics with shared noise. A value takes 8 bytes; in
+                        float32 arrays of 16,384 values or more it takes 4, and may change by 64 in a round. Possible
+                        values: Required. Cannot be updated, unless the training has ended and retrainPolicy is
+                        OnChange.'
                       enum:
                         - Required
                       type: string
                   type: object
                   default: {}
                 confidential:
-                  description: confidential runs the aggregator in Confidential Containers on AMD SEV-SNP, and makes
-                    each gate verify it. It needs an S3 store, and an image that is named by digest, pulled without
-                    a login, and sets no variables beyond those of Hanse's images. Image and journal take the guest's
-                    memory, so set server.resources.limits. After a crash, pause, suspension or preemption it begins
-                    at round 1. The pod can connect to any address. Traces and drift are not recorded. No default.
-                    One of Required. Cannot change after creation.
+                  description: 'confidential runs the aggregator in Confidential Containers on AMD SEV-SNP, and
+                    makes each gate verify it. This requires an S3 store, and an image that is pinned by digest,
+                    can be pulled without a login, and sets no variables beyond those of Hanse''s images. Set server.resources.limits,
+                    because the image and the journal use the guest''s memory. The training starts over at round
+                    1 after a crash, pause, suspension or preemption. The pod can connect to any address, and traces
+                    and drift are not recorded. Possible values: Required. Cannot be updated, unless the training
+                    has ended and retrainPolicy is OnChange.'
                   enum:
                     - Required
                   type: string
                 communication:
-                  description: communication specifies how models and updates travel. May change at any time; applies
-                    to processes that start afterwards.
+                  description: communication specifies how models and updates are transferred. Updates apply to
+                    processes that start afterwards.
                   properties:
                     maximumMessageBytes:
                       description: maximumMessageBytes is the maximum size of one message in either direction, in
-                        bytes. Default 4294967296. Range 65536 to 1099511627776. May change at any time; applies
-                        to processes that start afterwards.
+                        bytes. Defaults to 4294967296. Must be between 65536 and 1099511627776. Updates apply to
+                        processes that start afterwards.
                       default: 4294967296
                       maximum: 1099511627776
                       minimum: 65536
                       type: integer
                       format: int64
                     encoding:
-                      description: encoding specifies when arrays of 64 KiB or more travel as exact differences.
-                        Defaults to Auto. Auto measures each link, and uses them below 500 Mbit/s, but not in simulations.
-                        The model is the same. Older clients, and gates with filters, noise or secure aggregation,
-                        use Plain. No default. One of Auto, Differences, Plain. May change at any time; applies
-                        to processes that start afterwards.
+                      description: 'encoding specifies when arrays of 64 KiB or more are sent as lossless deltas,
+                        which does not change the model. Auto measures each link and uses deltas below 500 Mbit/s,
+                        except in simulations. Older clients, and gates with filters, noise or secure aggregation,
+                        always use Plain. Defaults to Auto. Possible values: Auto, Differences, Plain. Updates apply
+                        to processes that start afterwards.'
                       enum:
                         - Auto
                         - Differences
                         - Plain
                       type: string
                     updatePrecision:
-                      description: updatePrecision specifies whether clients round float arrays of 64 KiB or more,
-                        which makes their differences smaller. Defaults to Exact. A value moves by at most 1/32
-                        of the root mean square of its array's change. Older clients, and those whose gates filter
-                        or add noise, do not round. No default. One of Exact, Rounded. Cannot change after creation.
+                      description: 'updatePrecision specifies whether clients round float arrays of 64 KiB or more
+                        to make their deltas smaller. A value moves by at most 1/32 of the root mean square of its
+                        array''s change. Older clients, and those whose gates filter or add noise, never round.
+                        Defaults to Exact. Possible values: Exact, Rounded. Cannot be updated, unless the training
+                        has ended and retrainPolicy is OnChange.'
                       enum:
                         - Exact
                         - Rounded
@@ -1105,65 +1139,68 @@ spec:
                   default:
                     maximumMessageBytes: 4294967296
                 suspend:
-                  description: suspend ends all pods of the training; false resumes it in the same round, unless
-                    it is confidential. Default false. May change at any time.
+                  description: suspend specifies whether all pods of the training are stopped. Setting it back to
+                    false resumes the training in the same round, unless it is confidential. Defaults to false.
+                    Can be updated at any time.
                   default: false
                   type: boolean
                 stop:
-                  description: stop ends the training permanently and at once. Its status stays. The model of its
-                    last round is stored, unless the training is suspended or waits. Default false. May change to
-                    true at any time, and cannot change back.
+                  description: stop ends the training immediately and permanently, and keeps its status. The model
+                    of its last round is stored, unless the training is suspended or waiting. `hanse trainings stop`
+                    sets this field. Defaults to false. Can be set to true at any time, but not back to false.
                   default: false
                   type: boolean
                 activeDeadlineSeconds:
-                  description: activeDeadlineSeconds is how many seconds the training may take, waits included.
-                    Defaults to no limit. At the deadline, it stores the model of its last round, unless it waits,
-                    and fails. As with a Job, the time begins again after a suspension. No default. Range 1 to 2147483647.
-                    May change at any time.
+                  description: activeDeadlineSeconds is the number of seconds that the training may take, including
+                    waits. At the deadline, the training fails after storing the model of its last round, which
+                    it cannot do while it is waiting. As with a Job, the timer resets after a suspension. If unset,
+                    there is no limit. Must be between 1 and 2147483647. Can be updated at any time.
                   maximum: 2147483647
                   minimum: 1
                   type: integer
                   format: int32
                 preRunningDeadlineSeconds:
-                  description: preRunningDeadlineSeconds is how many seconds the training may wait for its first
-                    round, for example for approvals or slots. Defaults to no limit. At the deadline, it fails.
-                    The time begins again after a suspension. No default. Range 1 to 2147483647. May change at any
-                    time.
+                  description: preRunningDeadlineSeconds is the number of seconds that the training may wait for
+                    its first round, for example for approvals or slots, before it fails. The timer resets after
+                    a suspension. If unset, there is no limit. Must be between 1 and 2147483647. Can be updated
+                    at any time.
                   maximum: 2147483647
                   minimum: 1
                   type: integer
                   format: int32
                 ttlSecondsAfterFinished:
-                  description: ttlSecondsAfterFinished is how many seconds after its end the training is deleted,
-                    but not its models. If unset, it is never deleted, unless the hub has the setting finished_trainings_kept.
-                    With retrainPolicy OnChange the object stays, and only what belongs to it is deleted. No default.
-                    Range 0 to 2147483647. May change at any time.
+                  description: ttlSecondsAfterFinished is the number of seconds after which a finished training
+                    is deleted. Its models are kept. With retrainPolicy OnChange, the object remains and only its
+                    dependents are deleted. If unset, the training is never deleted, unless the hub sets finished_trainings_kept.
+                    Must be between 0 and 2147483647. Can be updated at any time.
                   maximum: 2147483647
                   minimum: 0
                   type: integer
                   format: int32
                 retrainPolicy:
-                  description: retrainPolicy specifies whether a training that has ended trains again when its spec
-                    changes. Defaults to Never. With OnChange, it stores another version of its model, and every
-                    field can change after the end. Changes of suspend, purpose, tracking, retry, discardRun, the
-                    two deadlines and ttlSecondsAfterFinished do not count, nor do changes made before OnChange
-                    was set. Use it with GitOps tools, which would create a deleted object again. No default. One
-                    of Never, OnChange. May change at any time.
+                  description: 'retrainPolicy specifies whether a finished training runs again when its spec changes.
+                    With OnChange, every field can be updated after the end, and the new run stores another version
+                    of the model. Changes to suspend, purpose, tracking, retry, discardRun, the two deadlines and
+                    ttlSecondsAfterFinished do not start a run, nor do changes made before OnChange was set. Use
+                    OnChange with GitOps tools, which would re-create a deleted object. Defaults to Never. Possible
+                    values: Never, OnChange. Can be updated at any time.'
                   enum:
                     - Never
                     - OnChange
                   type: string
                 retry:
-                  description: retry continues a failed training in its round when it is raised above status.retry.
-                    `hanse trainings retry` does that. No default. Range 0 to 2147483647. May change at any time.
+                  description: retry is a counter that continues a failed training in its round when it is raised
+                    above status.retry. `hanse trainings retry` raises it. Must be between 0 and 2147483647. Can
+                    be updated at any time.
                   maximum: 2147483647
                   minimum: 0
                   type: integer
                   format: int32
                 retrain:
-                  description: retrain is a counter that starts a new run when it changes after the end, if retrainPolicy
-                    is OnChange. `hanse trainings retrain` raises it. Omit it in Git, so that GitOps tools leave
-                    it alone. No default. Range 0 to 2147483647. Cannot change after creation.
+                  description: retrain is a counter that `hanse trainings retrain` raises to start a new run with
+                    an otherwise unchanged spec. Omit it from manifests in Git, so that GitOps tools do not reset
+                    it. Must be between 0 and 2147483647. Cannot be updated, unless the training has ended and retrainPolicy
+                    is OnChange.
                   maximum: 2147483647
                   minimum: 0
                   type: integer
@@ -1171,8 +1208,8 @@ spec:
                 discardRun:
                   description: discardRun is the number of a failed run that the next run may replace even if no
                     stored model has its rounds. The first run is 1, and later ones have status.run.number. `hanse
-                    trainings retrain --replace-failed` sets it. No default. Range 1 to 2147483647. May change at
-                    any time.
+                    trainings retrain --replace-failed` sets it. Must be between 1 and 2147483647. Can be updated
+                    at any time.
                   maximum: 2147483647
                   minimum: 1
                   type: integer
@@ -1212,18 +1249,19 @@ spec:
                   rule: '!has(self.confidential) || (!has(self.server.data) && (!has(self.server.envFrom) || size(self.server.envFrom)
                     == 0))'
             status:
-              description: status is written by the hub. Set by the hub.
+              description: status is the most recently observed state of the training. Populated by the hub.
               properties:
                 observedGeneration:
-                  description: observedGeneration is the metadata.generation that the status describes; -1 before
-                    the first. Set by the hub.
+                  description: observedGeneration is the metadata.generation that this status describes, or -1 before
+                    the first one is processed. Populated by the hub.
                   maximum: 4611686018427387904
                   minimum: -1
                   type: integer
                   format: int64
                 phase:
-                  description: phase is one word for people. Programs should read the conditions. One of Pending,
-                    Waiting, Preparing, Running, Suspended, Completed, Failed, Stopped. Set by the hub.
+                  description: 'phase is a high-level summary of the training''s state. Programs should read the
+                    conditions instead. Possible values: Pending, Waiting, Preparing, Running, Suspended, Completed,
+                    Failed, Stopped. Populated by the hub.'
                   enum:
                     - Pending
                     - Waiting
@@ -1235,40 +1273,41 @@ spec:
                     - Stopped
                   type: string
                 conditions:
-                  description: conditions are the object's conditions, one of each type. At most 16 items. Set by
-                    the hub.
+                  description: conditions are the object's conditions, one of each type. Populated by the hub.
                   items:
                     properties:
                       type:
-                        description: type is the condition's type, in CamelCase. At most 128 characters. Set by
-                          Hanse.
+                        description: type is the type of the condition, in CamelCase. Populated by Hanse.
                         maxLength: 128
                         minLength: 1
                         type: string
                       status:
-                        description: status is the condition's status. One of True, False, Unknown. Set by Hanse.
+                        description: 'status is the status of the condition. Possible values: True, False, Unknown.
+                          Populated by Hanse.'
                         enum:
                           - 'True'
                           - 'False'
                           - Unknown
                         type: string
                       reason:
-                        description: reason is why, as one CamelCase word. At most 128 characters. Set by Hanse.
+                        description: reason is a machine-readable CamelCase reason for the condition's status. Populated
+                          by Hanse.
                         maxLength: 128
                         minLength: 1
                         type: string
                       message:
-                        description: message is one sentence for people with the next step. At most 32768 characters.
-                          Set by Hanse.
+                        description: message is a human-readable explanation that includes the next step. Populated
+                          by Hanse.
                         maxLength: 32768
                         type: string
                       lastTransitionTime:
-                        description: lastTransitionTime is when status last changed. Set by Hanse.
+                        description: lastTransitionTime is the last time that the condition's status changed. Populated
+                          by Hanse.
                         format: date-time
                         type: string
                       observedGeneration:
                         description: observedGeneration is the metadata.generation that the condition describes.
-                          Set by Hanse.
+                          Populated by Hanse.
                         maximum: 4611686018427387904
                         minimum: 0
                         type: integer
@@ -1285,40 +1324,41 @@ spec:
                     - type
                   x-kubernetes-list-type: map
                 startedAt:
-                  description: startedAt is when the first round began. Set by the hub.
+                  description: startedAt is the time at which the first round began. Populated by the hub.
                   format: date-time
                   type: string
                 completedAt:
-                  description: completedAt is when the training ended, in success or failure. Set by the hub.
+                  description: completedAt is the time at which the training ended, whether or not it succeeded.
+                    Populated by the hub.
                   format: date-time
                   type: string
                 ending:
-                  description: ending has the parts of the message of Completed or Failed. Set by the hub.
+                  description: ending contains the structured parts of the Completed or Failed condition's message.
+                    Populated by the hub.
                   properties:
                     cause:
-                      description: cause is what has happened, for people. At most 32768 characters. Set by the
-                        hub.
+                      description: cause is a human-readable description of what happened. Populated by the hub.
                       maxLength: 32768
                       type: string
                     remedy:
-                      description: remedy is what to change before the training runs again. At most 32768 characters.
-                        Set by the hub.
+                      description: remedy describes what to change before running the training again. Populated
+                        by the hub.
                       default: ''
                       maxLength: 32768
                       type: string
                     notices:
-                      description: notices are further facts about the result. At most 32 items. Set by the hub.
+                      description: notices are additional facts about the result. Populated by the hub.
                       items:
                         properties:
                           reason:
                             description: reason is LossDiverged, ArraysDiverged (the loss grew because of how arrays
                               were averaged), UpdatesNotFinite (a cluster's last update contained NaN or infinity),
                               NotExact (a client lost state), RoundIsFinal (secure aggregation allows no retry)
-                              or Other. At most 128 characters. Set by the hub.
+                              or Other. Populated by the hub.
                             maxLength: 128
                             type: string
                           details:
-                            description: details has the facts, for people. At most 32768 characters. Set by the
+                            description: details is a human-readable description of the notice. Populated by the
                               hub.
                             maxLength: 32768
                             type: string
@@ -1330,7 +1370,7 @@ spec:
                       x-kubernetes-list-type: atomic
                     retryRound:
                       description: retryRound is the round in which a retry would continue, if the hub advises one.
-                        Range 0 to 2147483647. Set by the hub.
+                        Populated by the hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
@@ -1339,49 +1379,49 @@ spec:
                     - cause
                   type: object
                 round:
-                  description: round has the round counters. Set by the hub.
+                  description: round reports the progress of the rounds. Populated by the hub.
                   properties:
                     current:
-                      description: current is the current or last round; 0 before the first. Range 0 to 2147483647.
-                        Set by the hub.
+                      description: current is the current or last round, or 0 before the first. Populated by the
+                        hub.
                       default: 0
                       maximum: 2147483647
                       minimum: 0
                       type: integer
                       format: int32
                     total:
-                      description: total is the number of rounds, if known. Range 0 to 2147483647. Set by the hub.
+                      description: total is the number of rounds, if known. Populated by the hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
                       format: int32
                     startedAt:
-                      description: startedAt is when the current round began. Set by the hub.
+                      description: startedAt is the time at which the current round began. Populated by the hub.
                       format: date-time
                       type: string
                     medianSeconds:
-                      description: medianSeconds is the median duration of the finished rounds, in seconds. At most
-                        42 characters. Set by the hub.
+                      description: medianSeconds is the median duration of the finished rounds, in seconds. Populated
+                        by the hub.
                       maxLength: 42
                       pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                       type: string
                     asked:
-                      description: asked is how many clusters were asked to train in this round; absent when no
-                        more replies are needed. Range 0 to 2147483647. Set by the hub.
+                      description: asked is the number of clusters that were asked to train in this round. It is
+                        absent when no more replies are needed. Populated by the hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
                       format: int32
                     reported:
-                      description: reported is how many of them have replied. Range 0 to 2147483647. Set by the
+                      description: reported is the number of those clusters that have replied. Populated by the
                         hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
                       format: int32
                     awaited:
-                      description: awaited are the clusters that were asked and have not replied yet. At most 1000
-                        items. Set by the hub.
+                      description: awaited are the clusters that were asked and have not replied yet. Populated
+                        by the hub.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -1392,20 +1432,20 @@ spec:
                       x-kubernetes-list-type: atomic
                   type: object
                 clusters:
-                  description: clusters show for each selected cluster whether it takes part, and if not, why. At
-                    most 1000 items. Set by the hub.
+                  description: clusters reports for each selected cluster whether it is participating, and if not,
+                    why. Populated by the hub.
                   items:
                     properties:
                       name:
-                        description: name is the EdgeCluster's name. At most 63 characters. Set by the hub.
+                        description: name is the name of the EdgeCluster. Populated by the hub.
                         maxLength: 63
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                         type: string
                       state:
-                        description: state is the state of the cluster in this training. One of Excluded, Selected,
-                          Waiting, Preparing, Ready, Training, Reported, Refused, Failed, Lost, Left, Completed.
-                          Set by the hub.
+                        description: 'state is the state of the cluster in this training. Possible values: Excluded,
+                          Selected, Waiting, Preparing, Ready, Training, Reported, Refused, Failed, Lost, Left,
+                          Completed. Populated by the hub.'
                         enum:
                           - Excluded
                           - Selected
@@ -1421,73 +1461,81 @@ spec:
                           - Completed
                         type: string
                       reason:
-                        description: reason is why, as one CamelCase word. At most 128 characters. Set by the hub.
+                        description: reason is a machine-readable CamelCase reason for the state. Populated by the
+                          hub.
                         maxLength: 128
                         type: string
                       message:
-                        description: message is one sentence for people with the next step. At most 1024 characters.
-                          Set by the hub.
+                        description: message is a human-readable explanation that includes the next step. Populated
+                          by the hub.
                         maxLength: 1024
                         type: string
                       round:
-                        description: round is the round of its last message. Range 0 to 2147483647. Set by the hub.
+                        description: round is the round of the cluster's last message. Populated by the hub.
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                         format: int32
                       examples:
-                        description: examples is the number of examples of its last update. Set by the hub.
+                        description: examples is the number of examples in the cluster's last update. Populated
+                          by the hub.
                         maximum: 4611686018427387904
                         minimum: 0
                         type: integer
                         format: int64
                       lastUpdateAt:
-                        description: lastUpdateAt is when its last update arrived. Set by the hub.
+                        description: lastUpdateAt is the time at which the cluster's last update arrived. Populated
+                          by the hub.
                         format: date-time
                         type: string
                       bytesUp:
-                        description: bytesUp is how many bytes it has sent. Set by the hub.
+                        description: bytesUp is the number of bytes that the cluster has sent. Populated by the
+                          hub.
                         maximum: 4611686018427387904
                         minimum: 0
                         type: integer
                         format: int64
                       bytesDown:
-                        description: bytesDown is how many bytes it has received. Set by the hub.
+                        description: bytesDown is the number of bytes that the cluster has received. Populated by
+                          the hub.
                         maximum: 4611686018427387904
                         minimum: 0
                         type: integer
                         format: int64
                       transfer:
-                        description: transfer is its current download or upload, for the 100 slowest clusters. Set
-                          by the hub.
+                        description: transfer describes the cluster's current download or upload. It is set only
+                          for the 100 slowest clusters. Populated by the hub.
                         properties:
                           direction:
-                            description: direction is Download for a message to the cluster. One of Download, Upload.
-                              Set by the hub.
+                            description: 'direction is Download for a message to the cluster. Possible values: Download,
+                              Upload. Populated by the hub.'
                             enum:
                               - Download
                               - Upload
                             type: string
                           doneBytes:
-                            description: doneBytes is how much of the message has arrived. Set by the hub.
+                            description: doneBytes is the number of bytes that have arrived. Populated by the hub.
                             maximum: 4611686018427387904
                             minimum: 0
                             type: integer
                             format: int64
                           totalBytes:
-                            description: totalBytes is the message's size without encoding. Set by the hub.
+                            description: totalBytes is the size of the message before encoding. Populated by the
+                              hub.
                             maximum: 4611686018427387904
                             minimum: 0
                             type: integer
                             format: int64
                           bytesPerSecond:
-                            description: bytesPerSecond is how fast doneBytes grows. Set by the hub.
+                            description: bytesPerSecond is the rate at which doneBytes is growing. Populated by
+                              the hub.
                             maximum: 4611686018427387904
                             minimum: 0
                             type: integer
                             format: int64
                           secondsLeft:
-                            description: secondsLeft is the time left at that speed. Set by the hub.
+                            description: secondsLeft is the estimated time remaining at that rate. Populated by
+                              the hub.
                             maximum: 4611686018427387904
                             minimum: 0
                             type: integer
@@ -1498,15 +1546,15 @@ spec:
                           - totalBytes
                         type: object
                       override:
-                        description: override is the index of its entry in spec.client.overrides, from 0; absent
-                          without one. Range 0 to 2147483647. Set by the hub.
+                        description: override is the zero-based index of the cluster's entry in spec.client.overrides,
+                          if one matches. Populated by the hub.
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                         format: int32
                       processes:
-                        description: processes is the number of its client's ranks, if that differs from spec.client.processes.
-                          Range 0 to 2147483647. Set by the hub.
+                        description: processes is the number of ranks of the cluster's client, if that differs from
+                          spec.client.processes. Populated by the hub.
                         maximum: 2147483647
                         minimum: 0
                         type: integer
@@ -1521,27 +1569,26 @@ spec:
                     - name
                   x-kubernetes-list-type: map
                 metrics:
-                  description: 'metrics are ten entries, oldest first: the stored model''s and the last. At most
-                    10 items. Set by the hub.'
+                  description: 'metrics contains up to ten entries, oldest first: those of the stored model, and
+                    the most recent ones. Populated by the hub.'
                   items:
                     properties:
                       round:
-                        description: round is the round. Range 0 to 2147483647. Set by the hub.
+                        description: round is the round that produced the metrics. Populated by the hub.
                         maximum: 2147483647
                         minimum: 0
                         type: integer
                         format: int32
                       phase:
-                        description: phase is the phase of the round that produced the metrics. One of Train, Evaluate,
-                          ServerEvaluate. Set by the hub.
+                        description: 'phase is the phase of the round that produced the metrics. Possible values:
+                          Train, Evaluate, ServerEvaluate. Populated by the hub.'
                         enum:
                           - Train
                           - Evaluate
                           - ServerEvaluate
                         type: string
                       values:
-                        description: values are the metrics by name, as decimal numbers. At most 64 entries. Set
-                          by the hub.
+                        description: values are the metrics by name, as decimal numbers. Populated by the hub.
                         additionalProperties:
                           maxLength: 32
                           type: string
@@ -1558,19 +1605,19 @@ spec:
                     - phase
                   x-kubernetes-list-type: map
                 privacy:
-                  description: privacy is set once a private dataset's gate has added noise. Set by the hub.
+                  description: privacy is set once a private dataset's gate has added noise. Populated by the hub.
                   properties:
                     noise:
-                      description: noise is whether the clusters shared the last update's noise. One of Shared,
-                        NotShared. Set by the hub.
+                      description: 'noise indicates whether the clusters shared the noise of the last update. Possible
+                        values: Shared, NotShared. Populated by the hub.'
                       enum:
                         - Shared
                         - NotShared
                       type: string
                     reason:
-                      description: reason is the cause, for programs. One of OwnersAgreed, EqualSizes, NoSecureAggregation,
-                        OlderGate, DatasetNotPrivate, MembersNotKnown, UpdatesRounded, OwnerNotAgreed, SettingsChanged,
-                        ClippingDiffers. Set by the hub.
+                      description: 'reason is a machine-readable reason for that. Possible values: OwnersAgreed,
+                        EqualSizes, NoSecureAggregation, OlderGate, DatasetNotPrivate, MembersNotKnown, UpdatesRounded,
+                        OwnerNotAgreed, SettingsChanged, ClippingDiffers. Populated by the hub.'
                       enum:
                         - OwnersAgreed
                         - EqualSizes
@@ -1584,34 +1631,32 @@ spec:
                         - ClippingDiffers
                       type: string
                     message:
-                      description: message is the cause with its clusters and the next step. At most 32768 characters.
-                        Set by the hub.
+                      description: message is a human-readable explanation that lists the clusters and the next
+                        step. Populated by the hub.
                       default: ''
                       maxLength: 32768
                       type: string
                     intervals:
-                      description: intervals are those of the last evaluation and of the stored model's. At most
-                        32 items. Set by the hub.
+                      description: intervals are the noise intervals of the last evaluation and of the stored model.
+                        Populated by the hub.
                       items:
                         properties:
                           round:
-                            description: round is the round. Range 0 to 2147483647. Set by the hub.
+                            description: round is the round in which the metric was measured. Populated by the hub.
                             maximum: 2147483647
                             minimum: 0
                             type: integer
                             format: int32
                           metric:
-                            description: metric is the metric's name. At most 128 characters. Set by the hub.
+                            description: metric is the name of the metric. Populated by the hub.
                             maxLength: 128
                             type: string
                           low:
-                            description: low is the lower limit, as a decimal number. At most 32 characters. Set
-                              by the hub.
+                            description: low is the lower limit, as a decimal number. Populated by the hub.
                             maxLength: 32
                             type: string
                           high:
-                            description: high is the upper limit, as a decimal number. At most 32 characters. Set
-                              by the hub.
+                            description: high is the upper limit, as a decimal number. Populated by the hub.
                             maxLength: 32
                             type: string
                         required:
@@ -1631,20 +1676,19 @@ spec:
                     - reason
                   type: object
                 model:
-                  description: model is the last stored model. Set by the hub.
+                  description: model is the last stored model. Populated by the hub.
                   properties:
                     uri:
-                      description: uri is where the model is. At most 2048 characters. Set by the hub.
+                      description: uri is the location of the stored model. Populated by the hub.
                       maxLength: 2048
                       type: string
                     sha256:
-                      description: sha256 is the SHA-256 of the model's file. At most 64 characters. Set by the
-                        hub.
+                      description: sha256 is the SHA-256 of the model's file. Populated by the hub.
                       maxLength: 64
                       pattern: ^[0-9a-f]{64}$
                       type: string
                     round:
-                      description: round is the round that made it. Range 0 to 2147483647. Set by the hub.
+                      description: round is the round that produced the model. Populated by the hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
@@ -1655,21 +1699,20 @@ spec:
                     - round
                   type: object
                 earlierModel:
-                  description: earlierModel is the model from before the current run or retry, until that stores
-                    its own. Set by the hub.
+                  description: earlierModel is the model from before the current run or retry. It is set until that
+                    run stores its own. Populated by the hub.
                   properties:
                     uri:
-                      description: uri is where the model is. At most 2048 characters. Set by the hub.
+                      description: uri is the location of the stored model. Populated by the hub.
                       maxLength: 2048
                       type: string
                     sha256:
-                      description: sha256 is the SHA-256 of the model's file. At most 64 characters. Set by the
-                        hub.
+                      description: sha256 is the SHA-256 of the model's file. Populated by the hub.
                       maxLength: 64
                       pattern: ^[0-9a-f]{64}$
                       type: string
                     round:
-                      description: round is the round that made it. Range 0 to 2147483647. Set by the hub.
+                      description: round is the round that produced the model. Populated by the hub.
                       maximum: 2147483647
                       minimum: 0
                       type: integer
@@ -1680,30 +1723,29 @@ spec:
                     - round
                   type: object
                 app:
-                  description: app describes the app that the training uses. Set by the hub.
+                  description: app describes the app that the training uses. Populated by the hub.
                   properties:
                     digest:
-                      description: digest is the SHA-256 of the packed app. At most 71 characters. Set by the hub.
+                      description: digest is the SHA-256 of the packed app. Populated by the hub.
                       maxLength: 71
                       pattern: ^sha256:[0-9a-f]{64}$
                       type: string
                     packageStore:
-                      description: packageStore is where the app's wheels and files are, if its lock lists any.
-                        Set by the hub.
+                      description: packageStore is the location of the app's wheels and files, if its lock file
+                        lists any. Populated by the hub.
                       properties:
                         claim:
-                          description: claim is the PVC in the training's namespace. At most 256 characters. Set
-                            by the hub.
+                          description: claim is the PVC in the training's namespace. Populated by the hub.
                           maxLength: 256
                           type: string
                         image:
-                          description: image is the image of the pod through which `hanse apply` uploads. At most
-                            1024 characters. Set by the hub.
+                          description: image is the image of the pod through which `hanse apply` uploads packages.
+                            Populated by the hub.
                           maxLength: 1024
                           type: string
                         processors:
                           description: processors are the CPU architectures of the hub, which comes first, and of
-                            the selected clusters. At most 8 items. Set by the hub.
+                            the selected clusters. Populated by the hub.
                           items:
                             maxLength: 128
                             type: string
@@ -1712,7 +1754,7 @@ spec:
                           x-kubernetes-list-type: atomic
                         pythons:
                           description: pythons are the Python versions in the images of the hub and of the selected
-                            clusters. At most 8 items. Set by the hub.
+                            clusters. Populated by the hub.
                           items:
                             maxLength: 256
                             type: string
@@ -1727,17 +1769,20 @@ spec:
                     - digest
                   type: object
                 transfer:
-                  description: transfer is how much data was transferred since the start. Set by the hub.
+                  description: transfer reports how much data has been transferred since the start. Populated by
+                    the hub.
                   properties:
                     bytesUp:
-                      description: bytesUp is how many bytes edges have sent to the hub. Set by the hub.
+                      description: bytesUp is the number of bytes that edges have sent to the hub. Populated by
+                        the hub.
                       default: 0
                       maximum: 4611686018427387904
                       minimum: 0
                       type: integer
                       format: int64
                     bytesDown:
-                      description: bytesDown is how many bytes the hub has sent to edges. Set by the hub.
+                      description: bytesDown is the number of bytes that the hub has sent to edges. Populated by
+                        the hub.
                       default: 0
                       maximum: 4611686018427387904
                       minimum: 0
@@ -1745,8 +1790,7 @@ spec:
                       format: int64
                   type: object
                 phaseSeconds:
-                  description: phaseSeconds is how much time each phase has taken, in seconds. At most 32 entries.
-                    Set by the hub.
+                  description: phaseSeconds is the number of seconds spent in each phase. Populated by the hub.
                   additionalProperties:
                     maxLength: 42
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
@@ -1755,58 +1799,58 @@ spec:
                   type: object
                 specDigest:
                   description: specDigest identifies the spec of the current or last run, if spec.retrainPolicy
-                    is OnChange. If a change of the spec after the end gives another digest, the training trains
-                    again. At most 71 characters. Set by the hub.
+                    is OnChange. A new run starts if the spec has a different digest after the end. Populated by
+                    the hub.
                   maxLength: 71
                   pattern: ^sha256:[0-9a-f]{64}$
                   type: string
                 fixedSpecDigest:
-                  description: fixedSpecDigest identifies the fields of that spec which cannot change during a run.
-                    While they stay the same, a failed run keeps its rounds for a retry. At most 71 characters.
-                    Set by the hub.
+                  description: fixedSpecDigest identifies the fields of that spec that cannot change during a run.
+                    As long as they stay the same, a failed run keeps its rounds for a retry. Populated by the hub.
                   maxLength: 71
                   pattern: ^sha256:[0-9a-f]{64}$
                   type: string
                 originalUid:
-                  description: originalUid is the uid before an import or a restore. Journal and edges know the
-                    training by it. At most 128 characters. Set by the hub.
+                  description: originalUid is the uid from before an import or a restore, by which the journal and
+                    the edges identify the training. Populated by the hub.
                   maxLength: 128
                   type: string
                 originalCreatedAt:
-                  description: originalCreatedAt is the creationTimestamp before an import or a restore. Certificates
-                    since then are valid. Set by the hub.
+                  description: originalCreatedAt is the creationTimestamp from before an import or a restore. Certificates
+                    that were issued since then are valid. Populated by the hub.
                   format: date-time
                   type: string
                 run:
-                  description: run describes the current run; absent for the first. Set by the hub.
+                  description: run describes the current run. It is absent during the first run. Populated by the
+                    hub.
                   properties:
                     number:
-                      description: number counts the runs; the first change gives 2. Range 2 to 2147483647. Set
-                        by the hub.
+                      description: number is the number of this run. The first change of the spec starts run 2.
+                        Populated by the hub.
                       maximum: 2147483647
                       minimum: 2
                       type: integer
                       format: int32
                     createdAt:
-                      description: createdAt is when the change was seen. Set by the hub.
+                      description: createdAt is the time at which the hub observed the change. Populated by the
+                        hub.
                       format: date-time
                       type: string
                     lastCompletedModel:
-                      description: lastCompletedModel is the model of the last earlier run that completed. Set by
-                        the hub.
+                      description: lastCompletedModel is the model of the last earlier run that completed. Populated
+                        by the hub.
                       properties:
                         uri:
-                          description: uri is where the model is. At most 2048 characters. Set by the hub.
+                          description: uri is the location of the stored model. Populated by the hub.
                           maxLength: 2048
                           type: string
                         sha256:
-                          description: sha256 is the SHA-256 of the model's file. At most 64 characters. Set by
-                            the hub.
+                          description: sha256 is the SHA-256 of the model's file. Populated by the hub.
                           maxLength: 64
                           pattern: ^[0-9a-f]{64}$
                           type: string
                         round:
-                          description: round is the round that made it. Range 0 to 2147483647. Set by the hub.
+                          description: round is the round that produced the model. Populated by the hub.
                           maximum: 2147483647
                           minimum: 0
                           type: integer
@@ -1821,32 +1865,33 @@ spec:
                     - createdAt
                   type: object
                 retry:
-                  description: retry is the highest spec.retry that the hub has seen. A failed training without
-                    it cannot continue. Range 0 to 2147483647. Set by the hub.
+                  description: retry is the highest spec.retry that the hub has observed. A failed training cannot
+                    be retried if this field is absent. Populated by the hub.
                   maximum: 2147483647
                   minimum: 0
                   type: integer
                   format: int32
                 summary:
-                  description: summary has the texts of kubectl's columns. Set by the hub.
+                  description: summary contains the values of kubectl's columns. Populated by the hub.
                   properties:
                     round:
-                      description: round is like 7/20. At most 32 characters. Set by the hub.
+                      description: round is the current and the total number of rounds, such as 7/20. Populated
+                        by the hub.
                       maxLength: 32
                       type: string
                     clusters:
-                      description: clusters is how many clusters take part, of those selected or needed, like 4/5.
-                        At most 32 characters. Set by the hub.
+                      description: clusters is the number of participating clusters out of those selected or required,
+                        such as 4/5. Populated by the hub.
                       maxLength: 32
                       type: string
                     metric:
-                      description: metric is the main metric, like accuracy=0.812; after the end, that of the model.
-                        At most 256 characters. Set by the hub.
+                      description: metric is the main metric, such as accuracy=0.812. Once the training has ended,
+                        it is that of the stored model. Populated by the hub.
                       maxLength: 256
                       type: string
                     reason:
-                      description: reason is the reason of the condition that explains the phase. At most 128 characters.
-                        Set by the hub.
+                      description: reason is the reason of the condition that explains the phase. Populated by the
+                        hub.
                       maxLength: 128
                       type: string
                   type: object

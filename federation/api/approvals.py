@@ -67,26 +67,41 @@ class Terms(ApiModel):
     """What an approval covers. All of it is the hub's word; the edge enforces app, image and run config."""
 
     training: Annotated[_Text, Doc("is the training, as NAMESPACE/NAME.", _AGENT)]
-    use: Annotated[Use, Doc("is what the hub asks for; a service uses the training's model.", _AGENT)] = (
-        Use.TRAINING
-    )
+    use: Annotated[
+        Use, Doc("specifies what the hub is requesting. A service uses the training's model.", _AGENT)
+    ] = Use.TRAINING
     dataset: Annotated[_Text, Doc("is the dataset, by spec.name.", _AGENT)]
-    app_digest: Annotated[_Text, Doc("is the app's digest; empty for an app in an image.", _AGENT)] = ""
-    client_app: Annotated[_Text, Doc("is module:attribute of an app in an image.", _AGENT)] = ""
+    app_digest: Annotated[
+        _Text, Doc("is the digest of the app. It is empty for an app that is installed in an image.", _AGENT)
+    ] = ""
+    client_app: Annotated[
+        _Text, Doc("is the import path of an app that is installed in an image, as module:attribute.", _AGENT)
+    ] = ""
     predictor: Annotated[
-        _Text | None, Doc("is the function that a service calls in place of the app's own.", _AGENT)
+        _Text | None, Doc("is the function that a service calls instead of the app's own.", _AGENT)
     ] = None
-    image: Annotated[_Text, Doc("is the client's image; empty for the edge's own.", _AGENT)] = ""
+    image: Annotated[
+        _Text, Doc("is the client's image. It is empty if the edge's own image is used.", _AGENT)
+    ] = ""
     run_config: Annotated[
         str,
         Field(max_length=MAXIMUM_RUN_CONFIG_CHARACTERS),
-        Doc("overrides the app's run config, as JSON. A longer text is cut and ends with its hash.", _AGENT),
+        Doc(
+            "overrides the app's run config, as JSON. A long value is truncated and ends with its hash.",
+            _AGENT,
+        ),
     ] = "{}"
-    strategy: Annotated[_Text, Doc("is the strategy; empty for the app's own ServerApp.", _AGENT)] = ""
-    rounds: Annotated[meta.BigCount, Doc("is the number of rounds; 0 if it is not stated.", _AGENT)] = 0
+    strategy: Annotated[
+        _Text, Doc("is the name of the strategy. It is empty for the app's own ServerApp.", _AGENT)
+    ] = ""
+    rounds: Annotated[
+        meta.BigCount, Doc("is the number of rounds, or 0 if the training does not declare it.", _AGENT)
+    ] = 0
     privacy: Annotated[_Text, Doc("is the training's spec.privacy, as JSON.", _AGENT)] = "{}"
     purpose: Annotated[_Text, Doc("is the training's spec.purpose.", _AGENT)] = ""
-    creator: Annotated[_Text, Doc("is the hub's user who created it; empty if unknown.", _AGENT)] = ""
+    creator: Annotated[
+        _Text, Doc("is the user on the hub who created the training. It is empty if unknown.", _AGENT)
+    ] = ""
 
     @property
     def id(self) -> str:
@@ -106,7 +121,7 @@ class Installed(ApiModel):
     """What an edge's clients have without a wheel from the hub or a mirror."""
 
     image: Annotated[_Text, Doc("is the edge's own client image, on a cluster.", _AGENT)] = ""
-    python: Annotated[_Text, Doc("is the version of Python, on a machine.", _AGENT)] = ""
+    python: Annotated[_Text, Doc("is the Python version, on a standalone edge.", _AGENT)] = ""
     packages: Annotated[
         dict[str, _Text],
         Field(max_length=512),
@@ -118,9 +133,11 @@ class CheckSettings(ApiModel):
     """What the edge's check of disclosure would get for a training."""
 
     columns: Annotated[dataset.Columns | None, Doc("is the dataset's spec.columns.", _AGENT)] = None
-    minimum_persons: Annotated[_Text | None, Doc("is its limit of persons, if it sets one.", _AGENT)] = None
+    minimum_persons: Annotated[
+        _Text | None, Doc("is the dataset's minimum number of people, if it sets one.", _AGENT)
+    ] = None
     masked: Annotated[
-        bool, Doc("is true if the rule demands secure aggregation among known members.", _AGENT)
+        bool, Doc("is true if the rule requires secure aggregation among known members.", _AGENT)
     ] = False
     private: Annotated[bool, Doc("is true if the gate adds noise.", _AGENT)] = False
     filtered: Annotated[
@@ -137,7 +154,7 @@ class ApprovalRequest(ApiModel):
     """A training that waits for the owner's approval."""
 
     terms: Annotated[Terms, Doc("are what an approval would cover.", _AGENT)]
-    rule: Annotated[_Text, Doc("is the rule that asks for the approval.", _AGENT)]
+    rule: Annotated[_Text, Doc("is the rule that requires the approval.", _AGENT)]
     warnings: Annotated[
         _Sentences | None,
         meta.atomic(
@@ -147,34 +164,46 @@ class ApprovalRequest(ApiModel):
         ),
     ] = None
     answer: Annotated[
-        _Sentences, meta.atomic("says whether rows of persons can leave, and what the owner trusts.", _AGENT)
+        _Sentences,
+        meta.atomic(
+            "summarizes whether raw records can leave the edge, and what the owner has to trust.", _AGENT
+        ),
     ] = ()
     mirror: Annotated[
         Mirror | None,
-        Doc("says whether wheels come only or first from the edge's mirror, if it has one.", _AGENT),
+        Doc(
+            "indicates whether wheels come only or preferably from the edge's mirror, if it has one.", _AGENT
+        ),
     ] = None
     installed: Annotated[
-        Installed | None, Doc("says what the edge has itself, if the app brings packages.", _AGENT)
+        Installed | None,
+        Doc("describes what is already installed at the edge, if the app brings packages.", _AGENT),
     ] = None
     check: Annotated[
-        CheckSettings | None, Doc("has the limits from which a review of a template follows.", _AGENT)
+        CheckSettings | None, Doc("contains the limits on which the review of a template is based.", _AGENT)
     ] = None
     signatures: Annotated[
         _Sentences, meta.atomic("are the signatures and reviews that the owner's keys confirm.", _AGENT)
     ] = ()
     leaves: Annotated[
-        _Sentences, meta.atomic("says what could leave, and which budget that would spend.", _AGENT)
+        _Sentences,
+        meta.atomic("describes what could leave the edge, and which budget that would spend.", _AGENT),
     ] = ()
     lacks_keys: Annotated[
         bool | None,
-        Doc("is true if it can start only after the owner has stored the keys of other gates.", _AGENT),
+        Doc(
+            "is true if the training can start only after the owner has stored the keys of other gates.",
+            _AGENT,
+        ),
     ] = None
     automatic_rule: Annotated[
         _Text, Doc("is a rule that allows it at another time without an approval.", _AGENT)
     ] = ""
     whole_run_config: Annotated[
         Annotated[str, Field(max_length=MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS)] | None,
-        Doc("is the whole text, if terms.runConfig is cut and the status has room.", _AGENT),
+        Doc(
+            "is the complete run config, if terms.runConfig is truncated and it fits into the status.", _AGENT
+        ),
     ] = None
 
     @property

@@ -31,8 +31,8 @@ class EdgeClusterSpec(ApiModel):
     acceptance: Annotated[
         Acceptance,
         Doc(
-            "specifies whether the cluster may take part in trainings. Expelled revokes its certificate and "
-            "closes its connections at once.",
+            "specifies whether the cluster may participate in trainings. Expelled revokes its certificate "
+            "and closes its connections immediately.",
             Change.ANY_TIME,
         ),
     ] = Acceptance.PENDING
@@ -49,14 +49,14 @@ class EdgeClusterSpec(ApiModel):
     maximum_trainings: Annotated[
         int,
         Field(ge=0, le=1000),
-        Doc("is how many trainings may run on the cluster at the same time.", Change.ANY_TIME),
+        Doc("is the maximum number of trainings that run on the cluster at the same time.", Change.ANY_TIME),
     ] = DEFAULT_MAXIMUM_TRAININGS
     maximum_waiting_per_team: Annotated[
         Annotated[int, Field(ge=1, le=1000)] | None,
         Doc(
-            "is how many trainings of one namespace may wait at the cluster for an approval or a slot. "
-            f"Defaults to {DEFAULT_MAXIMUM_WAITING}. Later ones wait at the hub, and the owner does not see "
-            "them yet.",
+            "is the maximum number of trainings from one namespace that wait at the cluster for an approval "
+            "or a slot. Further ones wait at the hub, where the owner does not see them yet. Defaults to "
+            f"{DEFAULT_MAXIMUM_WAITING}.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -79,7 +79,8 @@ class Requirements(ApiModel):
         _Patterns, meta.atomic("are patterns of the allowed packages.", Change.BY_HUB)
     ] = None
     package_bytes: Annotated[
-        meta.BigCount | None, Doc("is the limit for wheels and files; 0 forbids them.", Change.BY_HUB)
+        meta.BigCount | None,
+        Doc("is the size limit for wheels and files. A value of 0 forbids them.", Change.BY_HUB),
     ] = None
     hides_images: Annotated[
         bool, Doc("is true if the rule lists images and does not publish them.", Change.BY_HUB)
@@ -96,13 +97,13 @@ class ClusterDataset(StatusModel):
     examples: Annotated[
         meta.BigCount | None, Doc("is the number of examples, if the owner declares it.", Change.BY_HUB)
     ] = None
-    labels: Annotated[meta.Labels, Doc("are the labels that the owner gave it.", Change.BY_HUB)] = Field(
-        default_factory=dict
-    )
+    labels: Annotated[
+        meta.Labels, Doc("are the labels that the owner has set on the dataset.", Change.BY_HUB)
+    ] = Field(default_factory=dict)
     rules: Annotated[
         tuple[Annotated[str, Field(max_length=MAXIMUM_RULE_CHARACTERS)], ...],
         Field(max_length=MAXIMUM_RULES),
-        meta.atomic("say what trainings may send, as far as the owner publishes it.", Change.BY_HUB),
+        meta.atomic("describe what trainings may send, as far as the owner publishes it.", Change.BY_HUB),
     ] = ()
     requirements: Annotated[
         tuple[Requirements, ...],
@@ -126,23 +127,29 @@ class AgentStatus(StatusModel):
         meta.Count | None, Doc("is the version of the protocol that agent and hub use.", Change.BY_HUB)
     ] = None
     follows_ca: Annotated[
-        bool, Doc("is true if the agent renews its certificates at once when the CA changes.", Change.BY_HUB)
+        bool,
+        Doc("is true if the agent renews its certificates immediately when the CA changes.", Change.BY_HUB),
     ] = False
     processor: Annotated[
         meta.Word | None,
         Doc(
-            "is the CPU architecture of its clients, such as x86_64; absent if it cannot install packages.",
+            "is the CPU architecture of the edge's clients, such as x86_64. It is absent if the edge cannot "
+            "install packages.",
             Change.BY_HUB,
         ),
     ] = None
     python: Annotated[
         meta.ShortText | None,
-        Doc("is the Python version of its images, such as 3.11; absent for older agents.", Change.BY_HUB),
+        Doc(
+            "is the Python version of the edge's images, such as 3.11. Older agents do not report it.",
+            Change.BY_HUB,
+        ),
     ] = None
     clock_offset_seconds: Annotated[
         Annotated[int, Field(ge=-(2**53), le=2**53)] | None,
         Doc(
-            "is how far its clock is ahead of the hub's, or behind it if negative; absent below a minute.",
+            "is the number of seconds by which the edge's clock is ahead of the hub's, or behind it if "
+            "negative. It is absent if the offset is less than a minute.",
             Change.BY_HUB,
         ),
     ] = None
@@ -152,7 +159,7 @@ class CertificateStatus(StatusModel):
     """The cluster's current certificate."""
 
     sha256: Annotated[meta.Sha256, Doc("is the certificate's fingerprint.", Change.BY_HUB)]
-    expires_at: Annotated[datetime, Doc("is when the certificate expires.", Change.BY_HUB)]
+    expires_at: Annotated[datetime, Doc("is the time at which the certificate expires.", Change.BY_HUB)]
     key_sha256: Annotated[
         meta.Sha256 | None, Doc("is the SHA-256 of the certificate's public key.", Change.BY_HUB)
     ] = None
@@ -169,10 +176,12 @@ class CertificateStatus(StatusModel):
         meta.Sha256 | None, Doc("identifies the list of trusted CAs that came with it.", Change.BY_HUB)
     ] = None
     followed_at: Annotated[
-        datetime | None, Doc("is from when the cluster's clients have that list too.", Change.BY_HUB)
+        datetime | None,
+        Doc("is the time from which the cluster's clients also have that list.", Change.BY_HUB),
     ] = None
     revoked_at: Annotated[
-        datetime | None, Doc("is when the hub replaced the CA that signed it.", Change.BY_HUB)
+        datetime | None,
+        Doc("is the time at which the hub replaced the CA that signed the certificate.", Change.BY_HUB),
     ] = None
 
 
@@ -187,16 +196,19 @@ class TeamUse(StatusModel):
     """How many of the cluster's slots one team holds."""
 
     namespace: Annotated[meta.DnsLabel, Doc("is the team's namespace.", Change.BY_HUB)]
-    running: Annotated[meta.Count, Doc("is how many of its trainings run on the cluster.", Change.BY_HUB)]
+    running: Annotated[
+        meta.Count,
+        Doc("is the number of the team's trainings that are running on the cluster.", Change.BY_HUB),
+    ]
 
 
 class EdgeClusterSummary(StatusModel):
     """The text of print columns, because a column can show only one field."""
 
-    datasets: Annotated[meta.ShortText | None, Doc("is the datasets' names.", Change.BY_HUB)] = None
+    datasets: Annotated[meta.ShortText | None, Doc("lists the names of the datasets.", Change.BY_HUB)] = None
     trainings: Annotated[
         Annotated[str, Field(max_length=32)] | None,
-        Doc("is how many trainings run, of the most allowed, like 2/10.", Change.BY_HUB),
+        Doc("is the number of running trainings out of the maximum, such as 2/10.", Change.BY_HUB),
     ] = None
 
 
@@ -207,7 +219,10 @@ class EdgeClusterStatus(StatusModel):
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
-        Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_HUB),
+        Doc(
+            "is the metadata.generation that this status describes, or -1 before the first one is processed.",
+            Change.BY_HUB,
+        ),
     ] = None
     conditions: Annotated[meta.Conditions, meta.CONDITIONS] = ()
     datasets: Annotated[
@@ -218,17 +233,22 @@ class EdgeClusterStatus(StatusModel):
     agent_labels: Annotated[meta.Labels, Doc("are the labels that the edge reports.", Change.BY_HUB)] = Field(
         default_factory=dict
     )
-    agent: Annotated[AgentStatus | None, Doc("is the agent that is or was connected.", Change.BY_HUB)] = None
+    agent: Annotated[
+        AgentStatus | None,
+        Doc("describes the agent that is connected, or that was connected last.", Change.BY_HUB),
+    ] = None
     certificate: Annotated[CertificateStatus | None, Doc("is the current certificate.", Change.BY_HUB)] = None
-    joined_at: Annotated[datetime | None, Doc("is when the cluster joined.", Change.BY_HUB)] = None
-    last_heartbeat_at: Annotated[datetime | None, Doc("is when the agent last reported.", Change.BY_HUB)] = (
+    joined_at: Annotated[datetime | None, Doc("is the time at which the cluster joined.", Change.BY_HUB)] = (
         None
     )
+    last_heartbeat_at: Annotated[
+        datetime | None, Doc("is the last time that the agent reported to the hub.", Change.BY_HUB)
+    ] = None
     trainings: Annotated[
         tuple[TrainingReference, ...],
         Field(max_length=1000),
         meta.keyed(
-            "is unused. It is empty because every team could read it. See teams.",
+            "is unused. It is always empty, because every team could read it. Use teams instead.",
             Change.BY_HUB,
             "namespace",
             "name",
@@ -239,7 +259,7 @@ class EdgeClusterStatus(StatusModel):
         meta.keyed("are the teams whose trainings run on the cluster.", Change.BY_HUB, "namespace"),
     ] = None
     summary: Annotated[
-        EdgeClusterSummary | None, Doc("has the texts of kubectl's columns.", Change.BY_HUB)
+        EdgeClusterSummary | None, Doc("contains the values of kubectl's columns.", Change.BY_HUB)
     ] = None
 
     def condition(self, type_: reasons.EdgeClusterCondition) -> meta.Condition:
@@ -350,7 +370,10 @@ class EdgeCluster(meta.Resource):
     )
 
     kind: Literal["EdgeCluster"] = "EdgeCluster"
-    spec: Annotated[EdgeClusterSpec, Doc("is set by the hub administrator.", Change.ANY_TIME)] = (
-        EdgeClusterSpec()
-    )
-    status: Annotated[EdgeClusterStatus | None, Doc("is written by the hub.", Change.BY_HUB)] = None
+    spec: Annotated[
+        EdgeClusterSpec,
+        Doc("is the desired state of the cluster, which the hub administrator sets.", Change.ANY_TIME),
+    ] = EdgeClusterSpec()
+    status: Annotated[
+        EdgeClusterStatus | None, Doc("is the most recently observed state of the cluster.", Change.BY_HUB)
+    ] = None

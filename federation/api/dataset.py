@@ -29,7 +29,7 @@ _FETCHED = Change.ANY_TIME  # a change fetches the objects again; clients are st
 class PersistentVolumeClaimVolume(ApiModel):
     """A claim of the same namespace."""
 
-    claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", _NEXT)]
+    claim_name: Annotated[meta.ObjectName, Doc("is the name of the PersistentVolumeClaim.", _NEXT)]
 
 
 class ClaimFolderVolume(ApiModel):
@@ -37,7 +37,7 @@ class ClaimFolderVolume(ApiModel):
 
     # This is not a field of PersistentVolumeClaimVolume, because an older CRD would prune that field and
     # offer the whole claim. Pruning a whole kind leaves the dataset without a volume, and therefore invalid.
-    claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", _NEXT)]
+    claim_name: Annotated[meta.ObjectName, Doc("is the name of the PersistentVolumeClaim.", _NEXT)]
     sub_path: Annotated[
         str,
         Field(min_length=1, max_length=MAXIMUM_FOLDER_CHARACTERS, pattern=FOLDER_PATTERN),
@@ -54,16 +54,19 @@ class HostPathVolume(ApiModel):
 class ConfigMapVolume(ApiModel):
     """A ConfigMap of the same namespace, for small data."""
 
-    name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", _NEXT)]
+    name: Annotated[meta.ObjectName, Doc("is the name of the ConfigMap.", _NEXT)]
 
 
 class CsiVolume(ApiModel):
     """A volume of a CSI driver."""
 
-    driver: Annotated[meta.ObjectName, Doc("is the CSI driver's name.", _NEXT)]
+    driver: Annotated[meta.ObjectName, Doc("is the name of the CSI driver.", _NEXT)]
     volume_handle: Annotated[
         Annotated[str, Field(min_length=1, max_length=1024)] | None,
-        Doc("is always refused. Make a PersistentVolume with this handle, and name its PVC instead.", _NEXT),
+        Doc(
+            "is not supported. Create a PersistentVolume with this handle, and reference its PVC instead.",
+            _NEXT,
+        ),
     ] = None
     attributes: Annotated[
         dict[str, Annotated[str, Field(max_length=1024)]],
@@ -78,7 +81,10 @@ class S3Volume(ApiModel):
     url: Annotated[
         str,
         Field(min_length=6, max_length=1024, pattern=S3_URL_PATTERN),
-        Doc("is the bucket and prefix as s3://BUCKET/PREFIX. All objects below it are copied.", _FETCHED),
+        Doc(
+            "is the bucket and prefix, as s3://BUCKET/PREFIX. All objects under the prefix are copied.",
+            _FETCHED,
+        ),
     ]
     endpoint: Annotated[
         Annotated[str, Field(max_length=512, pattern=r"^https?://[^\s/?#@]+/?$")] | None,
@@ -96,21 +102,23 @@ class S3Volume(ApiModel):
     secret_name: Annotated[
         meta.ObjectName | None,
         Doc(
-            "is the Secret of this namespace with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and if needed "
-            "AWS_SESSION_TOKEN and ca.crt. If unset, the bucket must be public. Only the copying Job can "
-            "read it, neither clients nor the agent.",
+            "is the name of a Secret in this namespace with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and "
+            "optionally AWS_SESSION_TOKEN and ca.crt. Only the copying Job can read it, and neither clients "
+            "nor the agent can. If unset, the bucket must be public.",
             _FETCHED,
         ),
     ] = None
     size_limit: Annotated[
         meta.Quantity,
-        Doc("is the size of the PVC and the most that is copied, such as 10Gi.", _FETCHED),
+        Doc("is the size of the PVC and the maximum amount of data to copy, such as 10Gi.", _FETCHED),
     ] = "10Gi"
     storage_class_name: Annotated[
         meta.ObjectName | None,
         Doc("is the StorageClass of the PVC. Defaults to the cluster's default StorageClass.", _FETCHED),
     ] = None
-    revision: Annotated[meta.Word, Doc("is any word. Change it to copy the objects again.", _FETCHED)] = ""
+    revision: Annotated[
+        meta.Word, Doc("is an arbitrary value. Change it to copy the objects again.", _FETCHED)
+    ] = ""
 
 
 class Volume(ApiModel):
@@ -123,7 +131,8 @@ class Volume(ApiModel):
     )
 
     persistent_volume_claim: Annotated[
-        PersistentVolumeClaimVolume | None, Doc("is a PersistentVolumeClaim (PVC) in this namespace.", _NEXT)
+        PersistentVolumeClaimVolume | None,
+        Doc("references a PersistentVolumeClaim (PVC) in this namespace.", _NEXT),
     ] = None
     persistent_volume_claim_folder: Annotated[
         ClaimFolderVolume | None,
@@ -133,14 +142,16 @@ class Volume(ApiModel):
             _NEXT,
         ),
     ] = None
-    host_path: Annotated[HostPathVolume | None, Doc("is a directory of the node.", _NEXT)] = None
-    config_map: Annotated[ConfigMapVolume | None, Doc("is a ConfigMap of this namespace.", _NEXT)] = None
-    csi: Annotated[CsiVolume | None, Doc("is a volume of a CSI driver.", _NEXT)] = None
+    host_path: Annotated[HostPathVolume | None, Doc("specifies a directory on the node.", _NEXT)] = None
+    config_map: Annotated[ConfigMapVolume | None, Doc("references a ConfigMap in this namespace.", _NEXT)] = (
+        None
+    )
+    csi: Annotated[CsiVolume | None, Doc("specifies a volume that a CSI driver provides.", _NEXT)] = None
     s3: Annotated[
         S3Volume | None,
         Doc(
-            "is an S3 bucket, whose objects are copied into a PVC that clients mount. A change copies them "
-            "again and ends running clients, which wait for it.",
+            "specifies an S3 bucket, whose objects are copied into a PVC that clients mount. An update stops "
+            "running clients until the objects have been copied again.",
             _FETCHED,
         ),
     ] = None
@@ -153,10 +164,10 @@ class Results(ApiModel):
 
     persistent_volume_claim: Annotated[
         PersistentVolumeClaimVolume | None,
-        Doc("is a PersistentVolumeClaim (PVC) in this namespace that clients can write.", _NEXT),
+        Doc("references a PersistentVolumeClaim (PVC) in this namespace that clients can write to.", _NEXT),
     ] = None
     host_path: Annotated[
-        HostPathVolume | None, Doc("is a directory of the node that user 65532 can write.", _NEXT)
+        HostPathVolume | None, Doc("specifies a directory on the node that user 65532 can write to.", _NEXT)
     ] = None
 
 
@@ -166,8 +177,8 @@ class Declaration(ApiModel):
     examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc(
-            "is the number of examples. If unset, the hub learns only what the app reports. A rule with "
-            "release or secureAggregation needs it.",
+            "is the number of examples to declare to the hub. It is required by rules with release or "
+            "secureAggregation. If unset, the hub learns only what the app reports.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -187,10 +198,10 @@ class Columns(ApiModel):
     person: Annotated[
         ColumnName | None,
         Doc(
-            "is the column that has the same value in all rows of a person. It is also the default of "
-            "privacy.recordKey. If unset, a repeating column such as patient_id counts, or else the "
-            "training's person, or else each row. For images, any name means that each folder below that of "
-            "a class is a person.",
+            "is the column that identifies a person, and is also the default for privacy.recordKey. If "
+            "unset, Hanse uses a repeating column such as patient_id, then the training's person column, and "
+            "otherwise treats each row as a person. For images, any value means that each folder inside a "
+            "class folder is a person.",
             _NEXT,
         ),
     ] = None
@@ -209,16 +220,16 @@ class Disclosure(ApiModel):
     minimum_persons: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
         Doc(
-            "is how many persons a name, a category or a group needs; 1 switches the guard off. Defaults to "
-            "minimum-persons of nodeConfig, or else to 5.",
+            "is the number of people who must share a name, a category or a group before it can leave. A "
+            "value of 1 disables this check. Defaults to minimum-persons in nodeConfig, or else to 5.",
             _NEXT,
         ),
     ] = None
     persons_per_term: Annotated[
         Annotated[int, Field(ge=0, le=1_000_000)] | None,
         Doc(
-            "is how many persons a study's model needs for each of its terms. Defaults to persons-per-term "
-            "of nodeConfig, or else to 3.",
+            "is the number of people that a study's model requires for each of its terms. Defaults to "
+            "persons-per-term in nodeConfig, or else to 3.",
             _NEXT,
         ),
     ] = None
@@ -244,64 +255,66 @@ class EdgeDatasetSpec(ApiModel):
     )
 
     name: Annotated[meta.DnsLabel, Doc("is the name by which trainings select the dataset.", Change.NEVER)]
-    volume: Annotated[Volume, Doc("specifies where the data are. Clients mount it read-only.", _NEXT)]
+    volume: Annotated[Volume, Doc("specifies where the data is stored. Clients mount it read-only.", _NEXT)]
     mount_path: Annotated[
-        meta.AbsolutePath, Doc("is the directory in which a client finds the data.", _NEXT)
+        meta.AbsolutePath, Doc("is the path at which the volume is mounted in a client.", _NEXT)
     ] = "/data"
     supplemental_groups: Annotated[
         Annotated[tuple[Annotated[int, Field(ge=1, le=2**31 - 1)], ...], Field(max_length=32)] | None,
         meta.a_set(
-            "are the numbers of further groups for a client's user, such as the group of a share with the "
-            "mode 0750. They apply only on Kubernetes.",
+            "are additional group IDs for the client's user, such as the group of a share with mode 0750. "
+            "They apply only on Kubernetes.",
             _NEXT,
         ),
     ] = None
     node_config: Annotated[
         meta.ScalarMap,
         Doc(
-            "is the ClientApp's context.node_config. $(MOUNT_PATH) in a text is replaced by the mount path. "
-            "Keys that begin with `hanse.` are the agent's, and are ignored here.",
+            "is passed to the ClientApp as context.node_config. In strings, $(MOUNT_PATH) is replaced with "
+            "the mount path. Keys that begin with `hanse.` are reserved for the agent, and are ignored.",
             _NEXT,
         ),
     ] = Field(default_factory=dict)
     columns: Annotated[
         Columns | None,
         Doc(
-            "says who a person is, and which columns Hanse's templates and `hanse datasets compare` may use. "
-            "The hub cannot override it. Other apps can read every column.",
+            "specifies the column that identifies a person, and the columns that Hanse's templates and "
+            "`hanse datasets compare` may use. The hub cannot override it, but other apps can read every "
+            "column.",
             _NEXT,
         ),
     ] = None
     disclosure: Annotated[
         Disclosure | None,
         Doc(
-            "configures statistical disclosure control: the limits by which Hanse's templates guard against "
-            "small groups that arise by accident. The hub cannot override them. They do not stop a partner "
-            "who chooses a training's settings to find single persons.",
+            "configures statistical disclosure control, with which Hanse's templates guard against small "
+            "groups that arise by accident. The hub cannot override these limits, but they do not stop a "
+            "partner who chooses a training's settings in order to single out individuals.",
             _NEXT,
         ),
     ] = None
     results: Annotated[
         Results | None,
         Doc(
-            "specifies where results stay at the edge: files that an app writes into its working directory, "
-            "and arrays that it keeps in context.state, such as personal layers. Each training has its own "
-            "directory NAMESPACE/NAME there. If unset, they are removed with the training.",
+            "specifies where results are kept at the edge. Results are the files that an app writes to its "
+            "working directory, and the arrays that it keeps in context.state, such as personal layers. Each "
+            "training gets its own NAMESPACE/NAME directory. If unset, results are removed with the "
+            "training.",
             _NEXT,
         ),
     ] = None
     privacy: Annotated[
         dataset_privacy.DatasetPrivacy | None,
         Doc(
-            "protects each person with differential privacy in all values that leave. An app that is written "
-            "to leak can still signal to the hub through load, so name the apps in your rule. A change of "
-            "how the data are divided ends this edge's part in running trainings.",
+            "protects each person with differential privacy in all values that leave the edge. A malicious "
+            "app can still signal to the hub through load, so list the allowed apps in your rule. Changing "
+            "how the data is divided ends this edge's participation in running trainings.",
             Change.ANY_TIME,
         ),
     ] = None
-    declare: Annotated[Declaration, Doc("is what the hub may know of the data.", Change.ANY_TIME)] = (
-        Declaration()
-    )
+    declare: Annotated[
+        Declaration, Doc("specifies what the hub may know about the data.", Change.ANY_TIME)
+    ] = Declaration()
     labels: Annotated[meta.Labels, Doc("are labels that the hub can read.", Change.ANY_TIME)] = Field(
         default_factory=dict
     )
@@ -317,15 +330,22 @@ RELOAD_ANNOTATION = f"{meta.GROUP}/reload"
 class ClientUse(ApiModel):
     """How the client of one training with spec.client.stopAfterIdleSeconds uses its resources."""
 
-    training: Annotated[str, Field(max_length=317), Doc("is NAMESPACE/NAME.", Change.BY_AGENT)]
+    training: Annotated[
+        str, Field(max_length=317), Doc("is the client's training, as NAMESPACE/NAME.", Change.BY_AGENT)
+    ]
     message: Annotated[
-        meta.ShortText, Doc("says whether the client is stopped, or why it cannot be.", Change.BY_AGENT)
+        meta.ShortText,
+        Doc("reports whether the client is stopped, or why it cannot be stopped.", Change.BY_AGENT),
     ]
     held_seconds: Annotated[
-        int, Field(ge=0, le=2**53), Doc("is how long it has run since the agent started.", Change.BY_AGENT)
+        int,
+        Field(ge=0, le=2**53),
+        Doc("is the number of seconds that the client has run since the agent started.", Change.BY_AGENT),
     ]
     used_seconds: Annotated[
-        int, Field(ge=0, le=2**53), Doc("is for how much of that it had an open message.", Change.BY_AGENT)
+        int,
+        Field(ge=0, le=2**53),
+        Doc("is the number of those seconds in which the client had an open message.", Change.BY_AGENT),
     ]
 
 
@@ -334,20 +354,25 @@ class EdgeDatasetStatus(ApiModel):
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
-        Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_AGENT),
+        Doc(
+            "is the metadata.generation that this status describes, or -1 before the first one is processed.",
+            Change.BY_AGENT,
+        ),
     ] = None
     privacy: Annotated[
-        dataset_privacy.PrivacyStatus | None, Doc("is the budget of a private dataset.", Change.BY_AGENT)
+        dataset_privacy.PrivacyStatus | None, Doc("reports the budget of a private dataset.", Change.BY_AGENT)
     ] = None
     trainings: Annotated[
         Annotated[tuple[Annotated[str, Field(max_length=317)], ...], Field(max_length=MOST_LISTED_TRAININGS)]
         | None,
-        meta.a_set("are the trainings that use the dataset now, as NAMESPACE/NAME.", Change.BY_AGENT),
+        meta.a_set(
+            "are the trainings that are currently using the dataset, as NAMESPACE/NAME.", Change.BY_AGENT
+        ),
     ] = None
     clients: Annotated[
         Annotated[tuple[ClientUse, ...], Field(max_length=MOST_LISTED_TRAININGS)] | None,
         meta.atomic(
-            "are the clients that are to stop when idle. Their times are updated at each change of the "
+            "are the clients that should stop when idle. Their times are updated at each change of the "
             "message, and otherwise every five minutes.",
             Change.BY_AGENT,
         ),
@@ -368,7 +393,7 @@ def read_reload(dataset: EdgeDataset) -> str:
 
 
 class EdgeDataset(meta.Resource):
-    """EdgeDataset is a named dataset of an edge and how a client reads it."""
+    """EdgeDataset declares a dataset at an edge, and specifies how clients read it."""
 
     INFO = meta.ResourceInfo(
         kind="EdgeDataset",
@@ -389,5 +414,7 @@ class EdgeDataset(meta.Resource):
     PROTECTIONS = ("columns", "disclosure", "privacy")
 
     kind: Literal["EdgeDataset"] = "EdgeDataset"
-    spec: Annotated[EdgeDatasetSpec, Doc("describes the dataset.", Change.ANY_TIME)]
-    status: Annotated[EdgeDatasetStatus | None, Doc("is written by the edge agent.", Change.BY_AGENT)] = None
+    spec: Annotated[EdgeDatasetSpec, Doc("is the desired state of the dataset.", Change.ANY_TIME)]
+    status: Annotated[
+        EdgeDatasetStatus | None, Doc("is the most recently observed state of the dataset.", Change.BY_AGENT)
+    ] = None

@@ -72,8 +72,8 @@ class PrivateMetric(ApiModel):
     )
 
     name: Annotated[meta.Word, Field(min_length=1), Doc("is the app's name for the metric.", _NEXT)]
-    minimum: Annotated[Bound, Doc("is the smallest value that counts.", _NEXT)] = "0"
-    maximum: Annotated[Bound, Doc("is the largest value that counts.", _NEXT)] = "1"
+    minimum: Annotated[Bound, Doc("is the lower bound to which values are clipped.", _NEXT)] = "0"
+    maximum: Annotated[Bound, Doc("is the upper bound to which values are clipped.", _NEXT)] = "1"
 
 
 class DatasetPrivacy(ApiModel):
@@ -95,16 +95,16 @@ class DatasetPrivacy(ApiModel):
     unit: Annotated[
         Unit,
         Doc(
-            "is the unit of privacy: all data of a person, or one row. Without recordKey, the rows of each "
-            "table are divided by their number, and tables must not change during a training.",
+            "is the unit of privacy, which is either all of a person's data or one row. Without recordKey, "
+            "the rows of each table are divided by row number, so tables must not change during a training.",
             _NEXT,
         ),
     ] = Unit.PERSON
     record_key: Annotated[
         Annotated[str, Field(min_length=1, max_length=100)] | None,
         Doc(
-            "is the column with the person's key, in each CSV or Parquet file. With the unit Person, its "
-            "default is spec.columns.person.",
+            "is the column that holds the person's key in each CSV or Parquet file. If unit is Person, it "
+            "defaults to spec.columns.person.",
             _NEXT,
         ),
     ] = None
@@ -113,19 +113,19 @@ class DatasetPrivacy(ApiModel):
         Keys | None,
         Field(exclude_if=operator.not_),
         Doc(
-            "states that each person's key has one spelling in all tables and file names, as pseudonyms do. "
-            "A person with two spellings then counts as two, and is protected less. If unset, keys with the "
-            "same digits, such as P-007 and 7.0, stay together; so do keys without digits that have the "
-            "same letters.",
+            "declares that each person's key is spelled identically in all tables and file names, as "
+            "pseudonyms are. A person with two spellings then counts as two people, and is protected less. "
+            "If unset, keys with the same digits, such as P-007 and 7.0, are kept together, as are keys "
+            "without digits that have the same letters.",
             _NEXT,
         ),
     ] = None
     header_lines: Annotated[
         Annotated[int, Field(ge=0, le=MAXIMUM_HEADER_LINES)] | None,
         Doc(
-            "is how many lines are above the first record of each CSV file: titles, names of columns and "
-            "units. Every copy of the app gets them, so they are not protected. If unset, the header is one "
-            "line, and a table is refused if that line may be a record.",
+            "is the number of lines above the first record of each CSV file, such as titles, column names "
+            "and units. These lines are not protected, because every copy of the app receives them. If "
+            "unset, the header is one line, and a table is refused if that line could be a record.",
             _NEXT,
         ),
     ] = None
@@ -149,40 +149,44 @@ class DatasetPrivacy(ApiModel):
         int,
         Field(ge=2, le=MAXIMUM_PARTS),
         Doc(
-            "is the number of parts for sample-and-aggregate. One copy of the app trains on each part. "
-            "Twice the parts need half the noise, and more records alone do not lower it. Each part must "
-            "have enough records for the app. With DP-SGD, the app runs once on all records.",
+            "is the number of parts for sample-and-aggregate, each of which is trained on by one copy of the "
+            "app. Doubling the parts halves the noise, whereas more records alone do not lower it. Each part "
+            "must have enough records for the app. With DP-SGD, the app runs once on all records.",
             _NEXT,
         ),
     ] = 30
     epsilon: Annotated[
         meta.DecimalText,
         Doc(
-            "is the budget of all trainings together for each unit, from 0.01 to 100. Datasets that have or "
-            "had the same spec.name or volume share what is spent.",
+            "is the total privacy budget per unit across all trainings, from 0.01 to 100. Datasets that have "
+            "or had the same spec.name or volume share their spending.",
             _ANY,
         ),
     ] = "3"
     delta: Annotated[
         meta.DecimalText,
-        Doc("is the delta of the guarantee, from 1e-12 to 0.01. Keep it far below 1 / persons.", _ANY),
+        Doc(
+            "is the delta of the guarantee, from 1e-12 to 0.01. Keep it far below 1 divided by the number of "
+            "people.",
+            _ANY,
+        ),
     ] = "1e-5"
     noise: Annotated[
         Noise | None,
         Field(exclude_if=operator.not_),
         Doc(
-            "lets the known members of secure aggregation share the noise of updates and metrics, whatever "
-            "their sizes. All of them must set it. This edge then adds only a part, and epsilon holds only "
-            "if the others add theirs and keep them secret. If unset, this edge adds the full noise. "
-            "Removing it takes effect immediately.",
+            "allows the known members of secure aggregation to share the noise of updates and metrics, "
+            "regardless of their sizes. All of them must set it. This edge then adds only part of the noise, "
+            "so epsilon holds only if the others add their parts and keep them secret. If unset, this edge "
+            "adds the full noise. Removing the field takes effect immediately.",
             _NEXT,
         ),
     ] = None
     spent_before: Annotated[
         meta.DecimalText | None,
         Doc(
-            "is an epsilon that was spent but is not in the gate's budget file: on another cluster, or "
-            "before the file was lost.",
+            "is an epsilon that has been spent but is not recorded in the gate's budget file, for example on "
+            "another cluster or before the file was lost.",
             _ANY,
         ),
     ] = None
@@ -200,9 +204,9 @@ class DatasetPrivacy(ApiModel):
     copies_at_once: Annotated[
         Annotated[int, Field(ge=1, le=MAXIMUM_PARTS)] | None,
         Doc(
-            "is how many copies of the app run at the same time; the others wait for their turn. By "
-            "default, all run at once. With replyTime Fixed, copies start one second into their turn, even "
-            "if earlier ones still run.",
+            "is the number of copies of the app that run at the same time, while the others wait for their "
+            "turn. With replyTime Fixed, copies start one second into their turn, even if earlier ones are "
+            "still running. If unset, all copies run at the same time.",
             _NEXT,
         ),
     ] = None
@@ -210,8 +214,9 @@ class DatasetPrivacy(ApiModel):
         int,
         Field(ge=1, le=86_400),
         Doc(
-            "is how long the copies of one turn have to start and to answer. A later copy counts as no "
-            "change. All turns together must fit into the training's round.deadlineSeconds.",
+            "is the number of seconds that the copies of one turn have to start and reply. A copy that is "
+            "late counts as no change. All turns together must fit within the training's "
+            "round.deadlineSeconds.",
             _ANY,
         ),
     ] = 50
@@ -238,15 +243,21 @@ class DatasetPrivacy(ApiModel):
 class PrivacyStatus(ApiModel):
     """The budget of a dataset."""
 
-    spent_epsilon: Annotated[meta.DecimalText, Doc("is what all trainings have spent.", _AGENT)]
+    spent_epsilon: Annotated[
+        meta.DecimalText, Doc("is the epsilon that all trainings together have spent.", _AGENT)
+    ]
     left_epsilon: Annotated[
         meta.DecimalText,
         Doc(
-            "is what is not spent yet, including reservations. Epsilons add up to less than their sum.",
+            "is the epsilon that has not been spent yet, including reservations. Epsilons compose to less "
+            "than their sum.",
             _AGENT,
         ),
     ]
     message: Annotated[
         meta.Message,
-        Doc("is why nothing is sent, how many copies have answered, and who has reserved budget.", _AGENT),
+        Doc(
+            "reports why nothing is being sent, how many copies have replied, and who has reserved budget.",
+            _AGENT,
+        ),
     ] = ""

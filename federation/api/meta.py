@@ -45,19 +45,19 @@ DOC_REFUSAL = "x-doc-refusal"
 class Change(StrEnum):
     """When a field may change. It is the last sentence of the field's description."""
 
-    NEVER = "Cannot change after creation."
-    UNTIL_STARTED = "May change until the training has started."
-    ANY_TIME = "May change at any time."
-    ONCE = "May change to true at any time, and cannot change back."
-    NEXT_ROUND = "May change at any time; applies from the next round."
-    BUT_ROUNDS = "Cannot change after creation, except its rounds."
-    GROWS = "May change to a larger number at any time; applies from the next round."
-    NEXT_START = "May change at any time; applies to processes that start afterwards."
-    NEXT_TRAINING = "May change at any time; applies to trainings that start afterwards."
-    REPLACES_CLIENTS = "May change at any time; running clients are replaced."
-    BY_HUB = "Set by the hub."
-    BY_AGENT = "Set by the edge agent."
-    BY_HANSE = "Set by Hanse."
+    NEVER = "Cannot be updated."
+    UNTIL_STARTED = "Cannot be updated once the training has started."
+    ANY_TIME = "Can be updated at any time."
+    ONCE = "Can be set to true at any time, but not back to false."
+    NEXT_ROUND = "Updates take effect in the next round."
+    BUT_ROUNDS = "Apart from its rounds, it cannot be updated."
+    GROWS = "Can be increased at any time, which takes effect in the next round."
+    NEXT_START = "Updates apply to processes that start afterwards."
+    NEXT_TRAINING = "Updates apply to trainings that start afterwards."
+    REPLACES_CLIENTS = "An update replaces the running clients."
+    BY_HUB = "Populated by the hub."
+    BY_AGENT = "Populated by the edge agent."
+    BY_HANSE = "Populated by Hanse."
 
 
 @dataclass(frozen=True)
@@ -382,11 +382,21 @@ class ConditionStatus(StrEnum):
 class Condition(StatusModel):
     """One aspect of an object's state, like Kubernetes' metav1.Condition."""
 
-    type: Annotated[Word, Field(min_length=1), Doc("is the condition's type, in CamelCase.", Change.BY_HANSE)]
-    status: Annotated[ConditionStatus, Doc("is the condition's status.", Change.BY_HANSE)]
-    reason: Annotated[Word, Field(min_length=1), Doc("is why, as one CamelCase word.", Change.BY_HANSE)]
-    message: Annotated[Message, Doc("is one sentence for people with the next step.", Change.BY_HANSE)] = ""
-    last_transition_time: Annotated[datetime, Doc("is when status last changed.", Change.BY_HANSE)]
+    type: Annotated[
+        Word, Field(min_length=1), Doc("is the type of the condition, in CamelCase.", Change.BY_HANSE)
+    ]
+    status: Annotated[ConditionStatus, Doc("is the status of the condition.", Change.BY_HANSE)]
+    reason: Annotated[
+        Word,
+        Field(min_length=1),
+        Doc("is a machine-readable CamelCase reason for the condition's status.", Change.BY_HANSE),
+    ]
+    message: Annotated[
+        Message, Doc("is a human-readable explanation that includes the next step.", Change.BY_HANSE)
+    ] = ""
+    last_transition_time: Annotated[
+        datetime, Doc("is the last time that the condition's status changed.", Change.BY_HANSE)
+    ]
     observed_generation: Annotated[
         BigCount | None, Doc("is the metadata.generation that the condition describes.", Change.BY_HANSE)
     ] = None
@@ -448,9 +458,9 @@ class SelectorExpression(ApiModel):
     key: Annotated[
         str,
         Field(min_length=1, max_length=MAXIMUM_LABEL_KEY_CHARACTERS, pattern=LABEL_KEY_PATTERN),
-        Doc("is the label's key.", Change.ANY_TIME),
+        Doc("is the label key that the requirement applies to.", Change.ANY_TIME),
     ]
-    operator: Annotated[SelectorOperator, Doc("is how the label is compared.", Change.ANY_TIME)]
+    operator: Annotated[SelectorOperator, Doc("is the key's relationship to the values.", Change.ANY_TIME)]
     values: Annotated[
         tuple[Annotated[str, Field(max_length=63, pattern=LABEL_VALUE_PATTERN)], ...],
         Field(max_length=MAXIMUM_SELECTOR_VALUES),
@@ -461,7 +471,7 @@ class SelectorExpression(ApiModel):
 class LabelSelector(ApiModel):
     """Selects objects by their labels. An empty selector selects all."""
 
-    match_labels: Annotated[Labels, Doc("are labels that must all match.", Change.ANY_TIME)] = Field(
+    match_labels: Annotated[Labels, Doc("is a map of labels that must all match.", Change.ANY_TIME)] = Field(
         default_factory=dict
     )
     match_expressions: Annotated[
@@ -518,6 +528,8 @@ class Resource(ApiModel):
     INFO: ClassVar[ResourceInfo]
     CHANGEABLE_IF: ClassVar[str] = ""
     """A CEL condition on `oldSelf`, the whole object. If it holds, every field may change."""
+    CHANGEABLE_IN_WORDS: ClassVar[str] = ""
+    """That condition for the descriptions of fields. It continues "unless"."""
     ADMISSION: ClassVar[tuple[Rule, ...]] = ()
     """Rules on the whole object that a CRD cannot contain, because their CEL cannot read maps of scalars. On
     a cluster they are in manifests/hub/base/admission.yaml.

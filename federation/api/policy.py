@@ -53,9 +53,13 @@ class Approval(StrEnum):
 class TrainingPattern(ApiModel):
     """Matches trainings by hub, namespace and name. * matches any text."""
 
-    hub: Annotated[Glob, Doc("is a pattern of the hub's name; * matches any text.", _ANY)] = "*"
-    namespace: Annotated[Glob, Doc("is a pattern of the namespace; * matches any text.", _ANY)] = "*"
-    name: Annotated[Glob, Doc("is a pattern of the name; * matches any text.", _ANY)] = "*"
+    hub: Annotated[Glob, Doc("is a pattern for the hub's name, in which * matches any string.", _ANY)] = "*"
+    namespace: Annotated[
+        Glob, Doc("is a pattern for the training's namespace, in which * matches any string.", _ANY)
+    ] = "*"
+    name: Annotated[
+        Glob, Doc("is a pattern for the training's name, in which * matches any string.", _ANY)
+    ] = "*"
 
 
 SIGNING_KEYS = "hanse-signing-keys"
@@ -95,7 +99,7 @@ class PackagesRule(ApiModel):
     names: Annotated[
         Annotated[tuple[Glob, ...], Field(max_length=512)] | None,
         meta.a_set(
-            "are patterns of the allowed packages, in which * matches any text. Each package of the lock "
+            "are patterns of the allowed packages, in which * matches any string. Each package of the lock "
             "must match, also one that the image has. An empty list allows none. If unset, all packages are "
             "allowed.",
             _ANY,
@@ -103,7 +107,10 @@ class PackagesRule(ApiModel):
     ] = None
     maximum_size: Annotated[
         meta.Quantity | None,
-        Doc("is how many bytes the wheels and files of an app may have; 0 forbids them.", _ANY),
+        Doc(
+            "is the maximum total size of an app's wheels and files, in bytes. A value of 0 forbids them.",
+            _ANY,
+        ),
     ] = None
     from_hub: Annotated[
         Annotated[tuple[meta.Digest, ...], Field(max_length=512)] | None,
@@ -126,7 +133,7 @@ class SettingChoice(ApiModel):
     values: Annotated[
         tuple[Annotated[str, Field(max_length=4096)], ...],
         Field(min_length=1, max_length=64),
-        meta.a_set("are the allowed texts.", _ANY),
+        meta.a_set("are the allowed strings.", _ANY),
     ]
 
 
@@ -144,22 +151,22 @@ class RunConfigRule(ApiModel):
     """Which settings a training may give its app. All others keep the app's defaults."""
 
     fixed: Annotated[
-        meta.ScalarMap, Doc("are settings that a training must state with exactly these values.", _ANY)
+        meta.ScalarMap, Doc("are settings that a training must set to exactly these values.", _ANY)
     ] = Field(default_factory=dict)
     choices: Annotated[
         tuple[SettingChoice, ...],
         Field(max_length=64),
-        meta.keyed("are settings that a training must state with one of these texts.", _ANY, "name"),
+        meta.keyed("are settings that a training must set to one of these strings.", _ANY, "name"),
     ] = ()
     ranges: Annotated[
         tuple[SettingRange, ...],
         Field(max_length=64),
-        meta.keyed("are settings that a training must state with a number in a range.", _ANY, "name"),
+        meta.keyed("are settings that a training must set to a number within a range.", _ANY, "name"),
     ] = ()
     free: Annotated[
         tuple[Glob, ...],
         Field(max_length=256),
-        meta.a_set("are patterns of the other settings that a training may set; * matches any text.", _ANY),
+        meta.a_set("are patterns of the other settings that a training may set; * matches any string.", _ANY),
     ] = ()
 
 
@@ -170,7 +177,10 @@ class PolicyDifferentialPrivacy(ApiModel):
 
     maximum_epsilon: Annotated[
         meta.DecimalText | None,
-        Doc("is the largest accepted privacy budget; a training that promises none does not match.", _ANY),
+        Doc(
+            "is the largest privacy budget that is accepted. A training that promises none does not match.",
+            _ANY,
+        ),
     ] = None
 
 
@@ -181,12 +191,12 @@ class PolicySecureAggregation(ApiModel):
         int,
         Field(ge=gate_terms.MINIMUM_MEMBERS, le=gate_terms.MAXIMUM_MEMBERS),
         Doc(
-            "is how many known gates, this one included, must be in each sum with its update. Each entry "
-            f"of the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners should list "
-            "the same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must stay to its "
-            "end. Set it to the number of all members: with fewer, the hub can subtract two rounds. Above "
-            "7, a round takes longer in large federations. Unless the rule has an egress policy (release), "
-            "metrics leave only in the last round, with 4 decimals.",
+            "is the number of known gates, including this one, that must be in each sum with its update. "
+            f"Each entry of the ConfigMap {KNOWN_MEMBERS} has one key from `hanse gate key`; all owners "
+            "should list the same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must "
+            "stay to its end. Set it to the number of all members: with fewer, the hub can subtract two "
+            "rounds. Above 7, a round takes longer in large federations. Unless the rule has an egress "
+            "policy (release), metrics leave only in the last round, with 4 decimals.",
             _ANY,
         ),
     ] = gate_terms.MINIMUM_MEMBERS
@@ -199,9 +209,9 @@ class PolicyAttestation(ApiModel):
         int,
         Field(ge=1, le=gate_terms.MAXIMUM_MEMBERS),
         Doc(
-            f"is how many gates of the ConfigMap {KNOWN_MEMBERS}, this one included, must have an update "
-            "among those that the ServerApp gets together. With fewer the training fails, as FedBuff and "
-            "ServerApps of the older API do. Above 1, the gate also refuses a restarted aggregator.",
+            f"is the number of gates in the {KNOWN_MEMBERS} ConfigMap, including this one, that must have an "
+            "update among those that the ServerApp gets together. With fewer the training fails, as FedBuff "
+            "and ServerApps of the older API do. Above 1, the gate also refuses a restarted aggregator.",
             _ANY,
         ),
     ] = gate_terms.MINIMUM_MEMBERS
@@ -225,8 +235,8 @@ class PolicyPrivacy(ApiModel):
     secure_aggregation: Annotated[
         PolicySecureAggregation | None,
         Doc(
-            "refuses matching trainings without secure aggregation, even if another rule allows them. If "
-            "unset, the gate believes the hub's list of the members of a sum.",
+            "refuses matching trainings that do not use secure aggregation, even if another rule allows "
+            "them. If unset, the gate trusts the hub's list of the members of a sum.",
             _ANY,
         ),
     ] = None
@@ -235,7 +245,7 @@ class PolicyPrivacy(ApiModel):
         Doc(
             "refuses matching trainings without spec.confidential, even if another rule allows them. The "
             f"gate verifies their aggregators against the ConfigMap {AGGREGATORS}: see `hanse gate "
-            "evidence`. The ServerApp reads the updates, so name the apps too.",
+            "evidence`. The ServerApp reads the updates, so list the allowed apps too.",
             _ANY,
         ),
     ] = None
@@ -245,7 +255,7 @@ class PolicyPrivacy(ApiModel):
         Doc(
             "enables DP-SGD: the owner trusts the rule's apps to clip each person's gradient. On a private "
             "dataset, such an app runs once, and the gate adds noise to its sum. Unlike usual DP-SGD, each "
-            "round is one step on all persons. Other datasets are refused, and so are trainings under "
+            "round is one step on everyone's data. Other datasets are refused, and so are trainings under "
             "release.filters. The rule needs apps, and images without *. If unset, a private dataset uses "
             "sample-and-aggregate.",
             _ANY,
@@ -269,37 +279,44 @@ class Limits(ApiModel):
         ),
     )
 
-    cpu: Annotated[meta.Quantity | None, Doc("is how much CPU a client may use at most, in cores.", _ANY)] = (
+    cpu: Annotated[meta.Quantity | None, Doc("is the maximum CPU that a client may use, in cores.", _ANY)] = (
         None
     )
     memory: Annotated[
-        meta.Quantity | None, Doc("is how much memory a client may use at most, in bytes.", _ANY)
+        meta.Quantity | None, Doc("is the maximum memory that a client may use, in bytes.", _ANY)
     ] = None
     gpus: Annotated[
         Annotated[int, Field(ge=0, le=1024)] | None,
-        Doc("is how many GPUs a client may use at most. Every extended resource counts as one.", _ANY),
+        Doc(
+            "is the maximum number of GPUs that a client may use. Every extended resource counts as one.",
+            _ANY,
+        ),
     ] = None
     rounds: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
-        Doc("is how many rounds a training may state at most. It does not limit what the app does.", _ANY),
+        Doc(
+            "is the maximum number of rounds that a training may declare. It does not limit what the app "
+            "actually does.",
+            _ANY,
+        ),
     ] = None
     egress_bytes_per_day: Annotated[
         meta.Quantity | None,
         Doc(
-            "is how many bytes all trainings of the rule together may send in a day (UTC). If several rules "
-            "allow a training, the lowest limit applies.",
+            "is the maximum number of bytes that all trainings under this rule together may send per day "
+            "(UTC). If several rules allow a training, the lowest limit applies.",
             _ANY,
         ),
     ] = None
     minimum_examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
-        Doc("is how many examples a dataset must have at least.", _ANY),
+        Doc("is the minimum number of examples that a dataset must have.", _ANY),
     ] = None
     replicas: Annotated[
         Annotated[int, Field(ge=1, le=1000)] | None,
         Doc(
-            "is how many pods each model service gets at most; one that asks for more gets this number. If "
-            "several rules select its training, the lowest limit applies.",
+            "is the maximum number of pods for each model service. A service that requests more gets this "
+            "number. If several rules select its training, the lowest limit applies.",
             _ANY,
         ),
     ] = None
@@ -328,8 +345,8 @@ class ServingTls(ApiModel):
     secret_name: Annotated[
         meta.ObjectName,
         Doc(
-            "is a Secret in the agent's namespace with tls.crt, tls.key and ca.crt. Callers need a "
-            "certificate that ca.crt has signed. The app's code can read the Secret.",
+            "is the name of a Secret in the agent's namespace with tls.crt, tls.key and ca.crt. Callers need "
+            "a certificate that is signed by ca.crt. The app's code can read the Secret.",
             _ANY,
         ),
     ]
@@ -342,8 +359,9 @@ class Schedule(ApiModel):
         tuple[Annotated[str, Field(max_length=128, pattern=WINDOW_PATTERN)], ...],
         Field(min_length=1, max_length=32),
         meta.a_set(
-            "are when clients may run, each as days, times and zone: Mon-Fri 20:00-06:00 Europe/Zurich; UTC "
-            "without a zone, and an end before its start is on the next day.",
+            "are the times at which clients may run, each as days, hours and time zone, such as Mon-Fri "
+            "20:00-06:00 Europe/Zurich. The zone defaults to UTC, and an end that is before its start falls "
+            "on the next day.",
             _ANY,
         ),
     ]
@@ -389,15 +407,15 @@ class PolicyRule(ApiModel):
         ),
     )
 
-    name: Annotated[meta.DnsLabel, Doc("is the rule's name, which messages quote.", _ANY)]
+    name: Annotated[meta.DnsLabel, Doc("is the name of the rule, which appears in status messages.", _ANY)]
     effect: Annotated[Effect, Doc("specifies whether a matching training is allowed or denied.", _ANY)] = (
         Effect.ALLOW
     )
     serve: Annotated[
         Effect | None,
         Doc(
-            "specifies whether the models of matching trainings may answer requests at this edge. Deny "
-            "takes precedence over other rules. If unset, the rule allows no service.",
+            "specifies whether the models of matching trainings may be served at this edge. Deny takes "
+            "precedence over other rules. If unset, the rule does not allow serving.",
             _ANY,
         ),
     ] = None
@@ -418,8 +436,8 @@ class PolicyRule(ApiModel):
     creators: Annotated[
         Annotated[tuple[Glob, ...], Field(max_length=64)] | None,
         meta.a_set(
-            "are patterns of the hub's users who created a training, as the hub says. Defaults to all "
-            "users. A training without a recorded creator matches only a rule that denies.",
+            "are patterns of the hub's users who created a training, which the edge cannot verify. Defaults "
+            "to all users. A training without a recorded creator matches only a rule that denies.",
             _ANY,
         ),
     ] = None
@@ -440,8 +458,8 @@ class PolicyRule(ApiModel):
         Annotated[tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...], Field(max_length=64)]
         | None,
         meta.a_set(
-            "are patterns of client images in which * matches any text, for example *@sha256:* for images "
-            "named by digest. If unset, all images match, but in a rule with apps.digests or apps.signedBy "
+            "are patterns of client images in which * matches any string, for example *@sha256:* for images "
+            "pinned by digest. If unset, all images match, but in a rule with apps.digests or apps.signedBy "
             "only the edge's own client image.",
             _ANY,
         ),
@@ -457,7 +475,7 @@ class PolicyRule(ApiModel):
     run_config: Annotated[
         RunConfigRule | None,
         Doc(
-            "fixes or limits the app's settings. If unset, the hub chooses them, also for an app that the "
+            "fixes or limits the app's settings. If unset, the hub chooses them, even for an app that the "
             "rule trusts by digest or signature.",
             _ANY,
         ),
@@ -473,35 +491,39 @@ class PolicyRule(ApiModel):
     ] = None
     privacy: Annotated[
         PolicyPrivacy | None,
-        Doc("is the privacy that a training must promise. If unset, no promise is needed.", _ANY),
+        Doc(
+            "specifies the privacy protections that a training must promise. If unset, none are required.",
+            _ANY,
+        ),
     ] = None
     limits: Annotated[
-        Limits | None, Doc("are the most that a training may use. If unset, there is no limit.", _ANY)
+        Limits | None,
+        Doc("specifies the maximum resources that a training may use. If unset, there is no limit.", _ANY),
     ] = None
     queue: Annotated[
         Queue | None,
         Doc(
-            "lets Kueue decide when clients run. Without Kueue they run at once, and the policy's status "
-            "says QueueIgnored. An edge on a single machine refuses the training. If several rules with a "
-            "queue allow a training, the first by the names of policy and rule applies. A change moves "
-            "clients when they wait. With sample-and-aggregate, one Job holds the quota of all copies of "
-            "the app with pods that are never scheduled. That does not work beside a LocalQueue named "
-            "default.",
+            "lets Kueue decide when clients run. Without Kueue they run immediately, and the policy's status "
+            "says QueueIgnored. A standalone edge refuses the training. If several rules with a queue allow "
+            "a training, the first by the names of policy and rule applies. A change moves clients when they "
+            "wait. With sample-and-aggregate, one Job holds the quota of all copies of the app with pods "
+            "that are never scheduled. That does not work alongside a LocalQueue named default.",
             _ANY,
         ),
     ] = None
     release: Annotated[
         Release | None,
         Doc(
-            "is the egress policy: what may leave the edge. If unset, everything that the app sends leaves.",
+            "is the egress policy, which specifies what may leave the edge. If unset, everything that the "
+            "app sends leaves.",
             _ANY,
         ),
     ] = None
     app_output: Annotated[
         Effect | None,
         Doc(
-            "specifies whether the hub gets what a ClientApp prints and logs, also after a crash. Every "
-            "rule that selects the training must say Allow. Nothing leaves under an egress policy "
+            "specifies whether the hub receives what a ClientApp prints and logs, including after a crash. "
+            "Every rule that selects the training must allow it. No output leaves under an egress policy "
             "(release), from a private dataset, or with spec.privacy or spec.confidential. Defaults to Deny.",
             _ANY,
         ),
@@ -509,7 +531,7 @@ class PolicyRule(ApiModel):
     schedule: Annotated[
         Schedule | None, Doc("specifies when clients may run. If unset, they may run at any time.", _ANY)
     ] = None
-    approval: Annotated[Approval, Doc("is whether a person must approve each training.", _ANY)] = (
+    approval: Annotated[Approval, Doc("specifies whether the owner must approve each training.", _ANY)] = (
         Approval.AUTOMATIC
     )
 
@@ -528,9 +550,10 @@ class EdgePolicySpec(ApiModel):
     publish: Annotated[
         Publication | None,
         Doc(
-            "specifies what the hub shows of these rules. Summary, the default: what may leave, and the "
-            "kinds of conditions, without the trainings, apps, keys, images and hours that they name. "
-            "Requirements: also the allowed images and packages, so that `hanse apply` can check them.",
+            "specifies what the hub shows of these rules. Summary shows what may leave and the kinds of "
+            "conditions, but not the trainings, apps, keys, images and hours that they list. Requirements "
+            "also shows the allowed images and packages, so that `hanse apply` can check them. Defaults to "
+            "Summary.",
             _ANY,
         ),
     ] = None
@@ -559,11 +582,16 @@ MOST_WAITING = 100
 class AuditStatus(ApiModel):
     """The end of the edge's audit log. `hanse audit verify` finds cut-off lines by it."""
 
-    sequence: Annotated[meta.BigCount, Doc("is the number of the last line.", Change.BY_AGENT)] = 0
-    head: Annotated[meta.Digest | None, Doc("is the hash of this line.", Change.BY_AGENT)] = None
-    public_key: Annotated[meta.ShortText, Doc("verifies the lines, as PEM.", Change.BY_AGENT)] = ""
+    sequence: Annotated[
+        meta.BigCount, Doc("is the number of the last line in the audit log.", Change.BY_AGENT)
+    ] = 0
+    head: Annotated[meta.Digest | None, Doc("is the hash of that line.", Change.BY_AGENT)] = None
+    public_key: Annotated[
+        meta.ShortText, Doc("is the PEM-encoded key that verifies the lines.", Change.BY_AGENT)
+    ] = ""
     storage: Annotated[
-        meta.Message, Doc("says whether the log outlives the agent's pod, and why not.", Change.BY_AGENT)
+        meta.Message,
+        Doc("reports whether the log outlives the agent's pod, and if not, why.", Change.BY_AGENT),
     ] = ""
 
 
@@ -572,7 +600,10 @@ class EdgePolicyStatus(ApiModel):
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
-        Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_AGENT),
+        Doc(
+            "is the metadata.generation that this status describes, or -1 before the first one is processed.",
+            Change.BY_AGENT,
+        ),
     ] = None
     awaiting_approval: Annotated[
         tuple[Annotated[str, Field(max_length=317)], ...],
@@ -583,10 +614,11 @@ class EdgePolicyStatus(ApiModel):
     ] = ()
     requests: Annotated[
         Annotated[tuple[approvals.ApprovalRequest, ...], Field(max_length=approvals.MOST_REQUESTS)] | None,
-        meta.atomic("says what those trainings ask for.", Change.BY_AGENT),
+        meta.atomic("describe what those trainings are requesting.", Change.BY_AGENT),
     ] = None
     audit: Annotated[
-        AuditStatus | None, Doc("is the end of the edge's audit log, read every 10 seconds.", Change.BY_AGENT)
+        AuditStatus | None,
+        Doc("describes the end of the edge's audit log, which is read every 10 seconds.", Change.BY_AGENT),
     ] = None
     gate_key: Annotated[
         meta.Digest | None, Doc("is the fingerprint by which other owners know this gate.", Change.BY_AGENT)
@@ -612,5 +644,7 @@ class EdgePolicy(meta.Resource):
     PROTECTIONS = ("publish", "rules")
 
     kind: Literal["EdgePolicy"] = "EdgePolicy"
-    spec: Annotated[EdgePolicySpec, Doc("has the owner's rules.", Change.ANY_TIME)] = EdgePolicySpec()
-    status: Annotated[EdgePolicyStatus | None, Doc("is written by the edge agent.", Change.BY_AGENT)] = None
+    spec: Annotated[EdgePolicySpec, Doc("contains the owner's rules.", Change.ANY_TIME)] = EdgePolicySpec()
+    status: Annotated[
+        EdgePolicyStatus | None, Doc("is the most recently observed state of the policy.", Change.BY_AGENT)
+    ] = None

@@ -76,37 +76,43 @@ class Release(ApiModel):
         tuple[_Name, ...],
         Field(max_length=256),
         meta.a_set(
-            "are the arrays that may leave in replies to train messages, by name; * matches any text. They "
-            "keep the shape and type that the hub sent. The hub gets its other arrays back unchanged.",
+            "are the arrays that may leave in replies to train messages, by name, where * matches any "
+            "string. They keep the shape and type that the hub sent. The hub gets its other arrays back "
+            "unchanged.",
             _ANY,
         ),
     ] = ()
     maximum_array_bytes: Annotated[
         meta.Quantity,
         Doc(
-            "is how many bytes the values of these arrays may have in one reply. The hub chooses the shapes, "
-            "so set it to the size of the model that you expect.",
+            "is the maximum size of these arrays' values in one reply, in bytes. Because the hub chooses the "
+            "shapes, set it to the size of the model that you expect.",
             _ANY,
         ),
     ] = "1Mi"
     maximum_replies: Annotated[
         int,
         Field(ge=1, le=10_000_000),
-        Doc("is how many messages of one training the app may answer; a round usually has two.", _ANY),
+        Doc(
+            "is the maximum number of messages that the app may reply to in one training. A round usually "
+            "has two.",
+            _ANY,
+        ),
     ] = 1000
     replies_per_round: Annotated[
         Annotated[int, Field(ge=1, le=10_000)] | None,
         Doc(
-            "bounds a training that needs an approval: the app may answer this many messages for each "
-            f"round that the owner saw, and {SPARE_REPLIES} more. Defaults to {REPLIES_PER_ROUND}.",
+            "limits a training that requires approval to this many replies for each round that the owner "
+            f"reviewed, plus {SPARE_REPLIES}. Defaults to {REPLIES_PER_ROUND}.",
             _ANY,
         ),
     ] = None
     metrics: Annotated[
         MetricRounds,
         Doc(
-            "specifies when metrics leave. LastRound: in one train reply and one other reply per training, "
-            "the first whose round has reached the number of rounds that the training states.",
+            "specifies when metrics may leave. With LastRound, they leave in one train reply and one other "
+            "reply per training: the first ones whose round has reached the training's declared number of "
+            "rounds.",
             _ANY,
         ),
     ] = MetricRounds.LAST_ROUND
@@ -114,7 +120,7 @@ class Release(ApiModel):
         tuple[_Name, ...],
         Field(max_length=64),
         meta.a_set(
-            "are the metrics that may leave, each as one number; lists never do. num-examples is always "
+            "are the metrics that may leave, each as one number. Lists never leave. num-examples is always "
             "sent, and is the dataset's spec.declare.examples.",
             _ANY,
         ),
@@ -128,32 +134,34 @@ class Release(ApiModel):
     minimum_examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc(
-            "is how many examples the dataset must declare for anything to leave. A reply for which the app "
-            "reports fewer is stopped too.",
+            "is the number of examples that the dataset must declare before anything can leave. A reply for "
+            "which the app reports fewer is also blocked.",
             _ANY,
         ),
     ] = None
     clip_norm: Annotated[
         _Positive | None,
         Doc(
-            "is the largest L2 norm of the change of all arrays of floats; a larger change is scaled down.",
+            "is the maximum L2 norm of the change to all float arrays together. A larger change is scaled "
+            "down.",
             _ANY,
         ),
     ] = None
     integer_clip_norm: Annotated[
         _Positive | None,
         Doc(
-            "is the same limit for all arrays of integers and booleans, such as BatchNorm's counters of "
-            "batches. If unset, they are clipped to clipNorm, separately from the floats.",
+            "is the same limit for all integer and boolean arrays, such as BatchNorm's batch counters. If "
+            "unset, they are clipped to clipNorm separately from the floats.",
             _ANY,
         ),
     ] = None
     epsilon: Annotated[
         _Positive | None,
         Doc(
-            "is the most that one training spends of a private dataset's budget. Defaults to the whole "
-            "budget. On such a dataset, clipNorm (default: 0.1) limits the change of each copy of the app "
-            "(sample-and-aggregate) or of each person (DP-SGD). Other datasets are refused.",
+            "is the maximum that one training may spend of a private dataset's budget. If it is set, other "
+            "datasets are refused. On a private dataset, clipNorm (0.1 if unset) limits the change of each "
+            "copy of the app (sample-and-aggregate) or of each person (DP-SGD). Defaults to the whole "
+            "budget.",
             _ANY,
         ),
     ] = None
@@ -165,8 +173,8 @@ class Release(ApiModel):
         int,
         Field(ge=0, le=86_400),
         Doc(
-            "is the time grid: a reply leaves a multiple of this time after its message arrived. 0 sends at "
-            "once, so that the moment can carry data.",
+            "is the time grid for replies: each leaves at a multiple of this many seconds after its message "
+            "arrived. With 0, replies leave immediately, so their timing can carry data.",
             _ANY,
         ),
     ] = 5
@@ -174,8 +182,9 @@ class Release(ApiModel):
         int,
         Field(ge=1, le=86_400),
         Doc(
-            "is how long the app may take for a message before it counts as failed. If it is shorter than "
-            "replyIntervalSeconds by the time for filtering, all replies take equally long.",
+            "is the number of seconds that the app may take for a message before it counts as failed. If it "
+            "is shorter than replyIntervalSeconds by at least the time needed for filtering, all replies "
+            "take equally long.",
             _ANY,
         ),
     ] = 3600
@@ -183,7 +192,7 @@ class Release(ApiModel):
         tuple[CustomFilter, ...],
         Field(max_length=16),
         meta.atomic(
-            "are further filters, which run in this order before clipping and rounding. If one is missing "
+            "are additional filters, which run in this order before clipping and rounding. If one is missing "
             "or fails, nothing leaves.",
             _ANY,
         ),

@@ -45,6 +45,7 @@ _KEPT = frozenset(
     }
 )
 _WRITTEN_BY_HANSE = (meta.Change.BY_HUB, meta.Change.BY_AGENT, meta.Change.BY_HANSE)
+_IMMUTABLE = (meta.Change.NEVER, meta.Change.UNTIL_STARTED, meta.Change.BUT_ROUNDS)
 _DROPPED = frozenset(
     {"title", "const", "anyOf", "propertyNames", meta.DOC_TEXT, meta.DOC_CHANGE, meta.DOC_REFUSAL}
 )
@@ -88,7 +89,22 @@ def generate(resource: type[meta.Resource]) -> Schema:
     }
     if resource.CEL:
         root["x-kubernetes-validations"] = [rule.schema() for rule in resource.CEL]
-    return _unless(root, resource.CHANGEABLE_IF) if resource.CHANGEABLE_IF else root
+    if not resource.CHANGEABLE_IF:
+        return root
+    return _unless(_with_exception(root, resource.CHANGEABLE_IN_WORDS), resource.CHANGEABLE_IF)
+
+
+def _with_exception(node: Schema, condition: str) -> Schema:
+    """Return the schema in which each immutable field's description says when it can be updated after all."""
+    result = dict(node)
+    if node.get("description", "").endswith(_IMMUTABLE):
+        result["description"] = f"{node['description'].removesuffix('.')}, unless {condition}."
+    if "items" in node:
+        result["items"] = _with_exception(node["items"], condition)
+    if "properties" in node:
+        children = node["properties"].items()
+        result["properties"] = {name: _with_exception(child, condition) for name, child in children}
+    return result
 
 
 def _keeping_nulls(node: Schema, *, is_optional: bool) -> Schema:
@@ -161,34 +177,36 @@ def _property(
     text, change = node.get(meta.DOC_TEXT), node.get(meta.DOC_CHANGE)
     if text is None:
         raise ValueError(f"{kind}: field {name} has no documentation")
-    parts = [f"{name} {text}"]
-    if change not in _WRITTEN_BY_HANSE:
-        parts.append(_presence(schema, required))
-    parts += [*_bounds(schema), str(change)]
-    return {"description": " ".join(part for part in parts if part), **schema}
+    facts = [] if change in _WRITTEN_BY_HANSE else describe_constraints(schema, is_required=required)
+    return {
+        "description": " ".join([f"{name} {text}", *describe_choices(schema), *facts, str(change)]),
+        **schema,
+    }
 
 
-def _presence(schema: Mapping[str, Any], required: bool) -> str:
-    if required:
-        return "Required."
-    if "default" not in schema:
-        return "No default."
-    return "" if schema.get("type") == "object" else f"Default {json.dumps(schema['default'])}."
+def describe_choices(schema: Mapping[str, Any]) -> list[str]:
+    return [f"Possible values: {', '.join(schema['enum'])}."] if "enum" in schema else []
 
 
-def _bounds(schema: Mapping[str, Any]) -> list[str]:
-    """Return one short sentence for each bound that matters to users."""
+def describe_constraints(schema: Mapping[str, Any], *, is_required: bool) -> list[str]:
+    """Return one sentence for the default and for each bound.
+
+    Nothing is said about an optional field without a default in its schema, because Hanse may apply one that
+    the field's own text describes.
+    """
     sentences = []
-    if "enum" in schema:
-        sentences.append(f"One of {', '.join(schema['enum'])}.")
+    if is_required:
+        sentences.append("Required.")
+    elif "default" in schema and schema.get("type") != "object":
+        sentences.append(f"Defaults to {json.dumps(schema['default'])}.")
     if "minimum" in schema and schema.get("maximum", 2**62) < 2**62:
-        sentences.append(f"Range {schema['minimum']} to {schema['maximum']}.")
+        sentences.append(f"Must be between {schema['minimum']} and {schema['maximum']}.")
     if "maxLength" in schema and "enum" not in schema:
-        sentences.append(f"At most {schema['maxLength']} characters.")
+        sentences.append(f"Limited to {schema['maxLength']} characters.")
     if "maxItems" in schema:
-        sentences.append(f"At most {schema['maxItems']} items.")
+        sentences.append(f"Limited to {schema['maxItems']} items.")
     if schema.get("type") == "object" and "maxProperties" in schema:
-        sentences.append(f"At most {schema['maxProperties']} entries.")
+        sentences.append(f"Limited to {schema['maxProperties']} entries.")
     return sentences
 
 

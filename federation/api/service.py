@@ -34,7 +34,7 @@ ModelName = Annotated[str, Field(max_length=83)]
 class StoreSecret(ApiModel):
     """A Secret of the same namespace, with the keys that a training's spec.model.credentials has."""
 
-    secret_name: Annotated[meta.ObjectName, Doc("is the Secret's name, in the same namespace.", _ANY)]
+    secret_name: Annotated[meta.ObjectName, Doc("is the name of a Secret in the same namespace.", _ANY)]
 
 
 class ServedModel(ApiModel):
@@ -49,29 +49,29 @@ class ServedModel(ApiModel):
         ),
     )
 
-    training: Annotated[meta.DnsLabel, Doc("is the FederatedTraining, in the same namespace.", _ANY)]
+    training: Annotated[meta.DnsLabel, Doc("is the name of a FederatedTraining in the same namespace.", _ANY)]
     version: Annotated[
         Version | None,
         Doc(
-            "is a model of the training by the last part of its URL, such as 20. Defaults to the newest "
-            "model of a completed training. Name an earlier version to return to it. A version that "
-            "rollout rejects answers only while this field names it.",
+            "pins one of the training's models by the last part of its URL, such as 20. Set it to an earlier "
+            "version to roll back. A version that rollout rejects is served only while this field pins it. "
+            "Defaults to the newest model of a completed training.",
             _ANY,
         ),
     ] = None
     store: Annotated[
         Annotated[str, Field(min_length=6, max_length=1024, pattern=model_urls.PATTERN)] | None,
         Doc(
-            "is where the model is if its training was deleted, such as pvc://hanse-models; as "
-            "spec.model.store of a training. Only the hub serves such a model.",
+            "is the location of the model if its training has been deleted, such as pvc://hanse-models, in "
+            "the format of a training's spec.model.store. Only the hub serves such a model.",
             _ANY,
         ),
     ] = None
     endpoint: Annotated[
         Annotated[str, Field(max_length=512, pattern=r"^https?://[^\s/?#@]+/?$")] | None,
-        Doc("is the URL of S3-compatible storage, for store.", _ANY),
+        Doc("is the URL of the store's S3-compatible storage.", _ANY),
     ] = None
-    credentials: Annotated[StoreSecret | None, Doc("is the Secret for store.", _ANY)] = None
+    credentials: Annotated[StoreSecret | None, Doc("references the Secret for the store.", _ANY)] = None
 
 
 class Replicas(ApiModel):
@@ -98,8 +98,8 @@ class Replicas(ApiModel):
         int,
         Field(ge=1, le=1000),
         Doc(
-            "is the CPU use, in percent of resources.requests.cpu, above which pods are added. This needs "
-            "metrics-server on the cluster.",
+            "is the CPU utilization, as a percentage of resources.requests.cpu, above which pods are added. "
+            "It requires metrics-server on the cluster.",
             _ANY,
         ),
     ] = 70
@@ -112,16 +112,17 @@ class Rollout(ApiModel):
         str,
         Field(min_length=1, max_length=128),
         Doc(
-            "is the evaluation metric that is compared, as the app names it. Clusters measure it on their "
-            "own data.",
+            "is the name of the app's evaluation metric by which models are compared. Clusters measure it on "
+            "their own data.",
             _ANY,
         ),
     ]
     mode: Annotated[
         training.MetricMode | None,
         Doc(
-            "specifies whether large or small values are better. If unset, the training's spec.model.keep "
-            "decides if it names this metric, and otherwise the metric's name.",
+            "specifies whether larger or smaller values are better. If unset, it is taken from the "
+            "training's spec.model.keep if that uses the same metric, and is otherwise inferred from the "
+            "metric's name.",
             _ANY,
         ),
     ] = None
@@ -154,8 +155,8 @@ class Tls(ApiModel):
     secret_name: Annotated[
         meta.ObjectName,
         Doc(
-            "is a Secret with tls.crt, tls.key and ca.crt, as cert-manager makes them. Clients need a "
-            "certificate that ca.crt has signed.",
+            "is the name of a Secret with tls.crt, tls.key and ca.crt, such as cert-manager creates. Callers "
+            "need a certificate that is signed by ca.crt.",
             _ANY,
         ),
     ]
@@ -167,8 +168,8 @@ class Step(ApiModel):
     image: Annotated[
         Image,
         Doc(
-            "is the container image. It listens at port 8080 and has a model named `before` or `after`. The "
-            "hub administrator decides which images are allowed.",
+            "is the container image, which must listen on port 8080 and serve a model named `before` or "
+            "`after`. The hub administrator decides which images are allowed.",
             _ANY,
         ),
     ]
@@ -176,7 +177,7 @@ class Step(ApiModel):
         Replicas()
     )
     resources: Annotated[
-        training.Resources, Doc("are the resources of each pod. Defaults to small amounts.", _ANY)
+        training.Resources, Doc("are the compute resources of each pod. Defaults to small amounts.", _ANY)
     ] = training.Resources()
 
 
@@ -184,10 +185,10 @@ class Steps(ApiModel):
     """What happens to requests before the model and to answers after it."""
 
     before: Annotated[
-        Step | None, Doc("gets the client's inputs. Its outputs are the model's inputs.", _ANY)
+        Step | None, Doc("receives the caller's inputs, and produces the model's inputs.", _ANY)
     ] = None
     after: Annotated[
-        Step | None, Doc("gets the model's outputs. Its outputs are the client's answer.", _ANY)
+        Step | None, Doc("receives the model's outputs, and produces the response to the caller.", _ANY)
     ] = None
 
 
@@ -197,8 +198,8 @@ class ServingClusters(ApiModel):
     selector: Annotated[
         meta.LabelSelector,
         Doc(
-            "selects clusters by the labels of their EdgeCluster; an empty one selects all. Each also has the"
-            " label `hanse.dev/cluster` with its name.",
+            "is a label selector over EdgeClusters. An empty selector matches all of them. Every cluster "
+            "also has the `hanse.dev/cluster` label, whose value is its name.",
             _ANY,
         ),
     ] = meta.LabelSelector()
@@ -209,15 +210,15 @@ class ModelServiceSpec(ApiModel):
 
     CEL = (Rule("self.hub || has(self.clusters)", "without pods at the hub, clusters must be set", ".hub"),)
 
-    model: Annotated[ServedModel, Doc("specifies which model answers.", _ANY)]
-    hub: Annotated[bool, Doc("specifies whether pods run on the hub's cluster.", _ANY)] = True
+    model: Annotated[ServedModel, Doc("specifies the model to serve.", _ANY)]
+    hub: Annotated[bool, Doc("specifies whether the model is served on the hub's cluster.", _ANY)] = True
     clusters: Annotated[
         ServingClusters | None,
         Doc(
-            "selects edges that serve the model to their own users. They need the training's dataset, and a "
-            "rule of the owner's EdgePolicy with `serve: Allow`. Each edge applies rollout to a newer model, "
-            "with metrics of its own data. steps, tls and allowedNamespaces do not apply to edges. Without "
-            "clusters, no edge serves.",
+            "selects the edges that serve the model to their own users. Each needs the training's dataset, "
+            "and an EdgePolicy rule with `serve: Allow`. An edge applies rollout to a newer model using "
+            "metrics from its own data. The steps, tls and allowedNamespaces fields do not apply to edges. "
+            "If unset, no edge serves the model.",
             _ANY,
         ),
     ] = None
@@ -229,26 +230,28 @@ class ModelServiceSpec(ApiModel):
         Replicas()
     )
     resources: Annotated[
-        training.Resources, Doc("are the resources of each pod. Defaults to small amounts.", _ANY)
+        training.Resources, Doc("are the compute resources of each pod. Defaults to small amounts.", _ANY)
     ] = training.Resources()
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, which has the app's packages. Defaults to the image of the training's "
-            "aggregator. The hub administrator decides which images are allowed.",
+            "is the container image, which must contain the app's packages. The hub administrator decides "
+            "which images are allowed. Defaults to the image of the training's aggregator.",
             _ANY,
         ),
     ] = None
     predictor: Annotated[
         Annotated[str, Field(min_length=3, max_length=256, pattern=meta.MODULE_PATTERN)] | None,
         Doc(
-            "is the app's function that answers, as module:function. Defaults to the function that the app "
-            "names in its pyproject.toml. An app that is installed in the image needs it.",
+            "is the app's function that handles inference requests, as module:function. It is required for "
+            "an app that is installed in the image. Defaults to the function that the app's pyproject.toml "
+            "specifies.",
             _ANY,
         ),
     ] = None
     steps: Annotated[
-        Steps, Doc("are servers before and after the model, such as for feature extraction.", _ANY)
+        Steps,
+        Doc("specifies servers that run before and after the model, for example to extract features.", _ANY),
     ] = Steps()
     tls: Annotated[
         Tls | None,
@@ -262,8 +265,8 @@ class ModelServiceSpec(ApiModel):
         tuple[Annotated[str, Field(min_length=1, max_length=63, pattern=NAMESPACE_PATTERN)], ...],
         Field(max_length=64),
         meta.a_set(
-            "are further namespaces whose pods may send requests, such as that of Prometheus or of an "
-            "ingress controller; * means all.",
+            "are additional namespaces whose pods may send requests, such as those of Prometheus or an "
+            "ingress controller. Use * to allow all.",
             _ANY,
         ),
     ] = ()
@@ -272,32 +275,32 @@ class ModelServiceSpec(ApiModel):
 class ModelInService(ApiModel):
     """The model that the pods have or get. It stays in service if its training is deleted."""
 
-    training: Annotated[meta.DnsLabel, Doc("is the training that made it.", Change.BY_HUB)]
-    version: Annotated[Version, Doc("is its version.", Change.BY_HUB)]
-    uri: Annotated[meta.Uri, Doc("is where it is stored.", Change.BY_HUB)]
+    training: Annotated[meta.DnsLabel, Doc("is the training that produced the model.", Change.BY_HUB)]
+    version: Annotated[Version, Doc("is the version of the model.", Change.BY_HUB)]
+    uri: Annotated[meta.Uri, Doc("is the location of the stored model.", Change.BY_HUB)]
     endpoint: Annotated[
         Annotated[str, Field(max_length=512)] | None,
         Doc("is the URL of S3-compatible storage.", Change.BY_HUB),
     ] = None
     secret_name: Annotated[
-        meta.ObjectName | None, Doc("is the Secret with the credentials of the store.", Change.BY_HUB)
+        meta.ObjectName | None, Doc("is the name of the Secret with the store's credentials.", Change.BY_HUB)
     ] = None
-    image: Annotated[Image | None, Doc("is the image of its training's aggregator.", Change.BY_HUB)] = None
-    client_image: Annotated[Image | None, Doc("is the image of its training's clients.", Change.BY_HUB)] = (
+    image: Annotated[Image | None, Doc("is the image of the training's aggregator.", Change.BY_HUB)] = None
+    client_image: Annotated[Image | None, Doc("is the image of the training's clients.", Change.BY_HUB)] = (
         None
     )
-    dataset: Annotated[meta.DnsLabel | None, Doc("is its training's dataset.", Change.BY_HUB)] = None
+    dataset: Annotated[meta.DnsLabel | None, Doc("is the dataset of the training.", Change.BY_HUB)] = None
     app_digest: Annotated[
-        meta.Digest | None, Doc("is the SHA-256 of its training's packed app.", Change.BY_HUB)
+        meta.Digest | None, Doc("is the SHA-256 of the training's packed app.", Change.BY_HUB)
     ] = None
     package_claim: Annotated[
         meta.ShortText | None,
-        Doc("is the PVC with its app's wheels and files, if the app brings any.", Change.BY_HUB),
+        Doc("is the PVC with the app's wheels and files, if it has any.", Change.BY_HUB),
     ] = None
     metrics: Annotated[
         dict[str, Annotated[str, Field(max_length=32)]],
         Field(max_length=64),
-        Doc("are its evaluation metrics by name, as decimal numbers.", Change.BY_HUB),
+        Doc("are the model's evaluation metrics by name, as decimal numbers.", Change.BY_HUB),
     ] = Field(default_factory=dict)
 
     @property
@@ -309,21 +312,25 @@ class ModelInService(ApiModel):
 class ServingCluster(ApiModel):
     """What one edge answers with."""
 
-    name: Annotated[meta.DnsLabel, Doc("is the EdgeCluster's name.", Change.BY_HUB)]
-    state: Annotated[ServingState, Doc("is the state of the service there.", Change.BY_HUB)]
+    name: Annotated[meta.DnsLabel, Doc("is the name of the EdgeCluster.", Change.BY_HUB)]
+    state: Annotated[ServingState, Doc("is the state of the service at this edge.", Change.BY_HUB)]
     version: Annotated[
         Version | None,
-        Doc("is the version of its ready pods, as last reported; absent without any.", Change.BY_HUB),
+        Doc(
+            "is the last reported version of the edge's ready pods. It is absent if none is ready.",
+            Change.BY_HUB,
+        ),
     ] = None
     last_version: Annotated[
-        Version | None, Doc("is the version that answered last, while none does.", Change.BY_HUB)
+        Version | None,
+        Doc("is the version that was served last. It is set only while none is being served.", Change.BY_HUB),
     ] = None
     baseline: Annotated[
         ModelName | None,
-        Doc("is the last model that has passed rollout there, as TRAINING.VERSION.", Change.BY_HUB),
+        Doc("is the last model that passed rollout at this edge, as TRAINING.VERSION.", Change.BY_HUB),
     ] = None
     rejected: Annotated[
-        ModelName | None, Doc("is the offered model, if it has not passed rollout there.", Change.BY_HUB)
+        ModelName | None, Doc("is the offered model, if it did not pass rollout at this edge.", Change.BY_HUB)
     ] = None
     verdicts: Annotated[
         Annotated[dict[str, Verdict], Field(max_length=2)] | None,
@@ -336,12 +343,14 @@ class ServingCluster(ApiModel):
     awaited_until: Annotated[
         datetime | None,
         Doc(
-            "is when the ballot stops waiting for the edge's vote; absent if it does not wait.", Change.BY_HUB
+            "is the time at which the ballot stops waiting for the edge's vote. It is absent if the ballot "
+            "is not waiting.",
+            Change.BY_HUB,
         ),
     ] = None
     abstention: Annotated[
         Abstention | None,
-        Doc("is why the ballot does not wait for the edge, although it has not voted.", Change.BY_HUB),
+        Doc("explains why the ballot is not waiting for the edge, although it has not voted.", Change.BY_HUB),
     ] = None
     last_offered: Annotated[
         ModelName | None,
@@ -354,21 +363,22 @@ class ServingCluster(ApiModel):
     reported_at: Annotated[
         datetime | None,
         Doc(
-            "is when the hub got this report. An edge reports when it connects, and each change.",
+            "is the time at which the hub received this report. An edge reports when it connects, and after "
+            "each change.",
             Change.BY_HUB,
         ),
     ] = None
     message: Annotated[
         Annotated[str, Field(max_length=1024)] | None,
-        Doc("is one sentence for people with the next step.", Change.BY_HUB),
+        Doc("is a human-readable explanation that includes the next step.", Change.BY_HUB),
     ] = None
 
 
 class SkippedVersions(ApiModel):
     """The versions that the training has completed since the accepted one."""
 
-    count: Annotated[meta.Count, Doc("is their number.", Change.BY_HUB)]
-    newest: Annotated[Version, Doc("is the last of them.", Change.BY_HUB)]
+    count: Annotated[meta.Count, Doc("is the number of skipped versions.", Change.BY_HUB)]
+    newest: Annotated[Version, Doc("is the most recent skipped version.", Change.BY_HUB)]
 
 
 class ModelServiceStatus(ApiModel):
@@ -376,18 +386,24 @@ class ModelServiceStatus(ApiModel):
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
-        Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_HUB),
+        Doc(
+            "is the metadata.generation that this status describes, or -1 before the first one is processed.",
+            Change.BY_HUB,
+        ),
     ] = None
     conditions: Annotated[meta.Conditions, meta.CONDITIONS] = ()
-    model: Annotated[ModelInService | None, Doc("is the model that the pods have or get.", Change.BY_HUB)] = (
-        None
-    )
+    model: Annotated[
+        ModelInService | None, Doc("is the model that the pods are serving or loading.", Change.BY_HUB)
+    ] = None
     hub_version: Annotated[
-        Version | None, Doc("is the version of the hub's ready pods; absent without any.", Change.BY_HUB)
+        Version | None,
+        Doc("is the version of the hub's ready pods. It is absent if none is ready.", Change.BY_HUB),
     ] = None
     hub_models: Annotated[
         Annotated[tuple[ModelName, ...], Field(max_length=MAXIMUM_HUB_MODELS)] | None,
-        meta.atomic("are the models that the hub's pods use or start, as TRAINING.VERSION.", Change.BY_HUB),
+        meta.atomic(
+            "are the models that the hub's pods are serving or loading, as TRAINING.VERSION.", Change.BY_HUB
+        ),
     ] = None
     before_pin: Annotated[
         ModelInService | None,
@@ -397,7 +413,7 @@ class ModelServiceStatus(ApiModel):
         meta.Uri | None, Doc("is the address of the service within the cluster.", Change.BY_HUB)
     ] = None
     replicas: Annotated[
-        meta.Count | None, Doc("is how many pods answer requests on the hub's cluster.", Change.BY_HUB)
+        meta.Count | None, Doc("is the number of pods that are serving on the hub's cluster.", Change.BY_HUB)
     ] = None
     offered: Annotated[
         ModelInService | None,
@@ -422,21 +438,27 @@ class ModelServiceStatus(ApiModel):
     ] = None
     skipped: Annotated[
         SkippedVersions | None,
-        Doc("counts the newer versions that rollout has not accepted; absent without any.", Change.BY_HUB),
+        Doc(
+            "counts the newer versions that rollout has not accepted. It is absent if there are none.",
+            Change.BY_HUB,
+        ),
     ] = None
     versions: Annotated[
         Annotated[str, Field(max_length=MAXIMUM_VERSIONS_CHARACTERS)] | None,
-        Doc("is the version of ready pods, or each version with its places if they differ.", Change.BY_HUB),
+        Doc(
+            "is the version of the ready pods. If they differ, it lists each version with its clusters.",
+            Change.BY_HUB,
+        ),
     ] = None
     clusters: Annotated[
         tuple[ServingCluster, ...],
         Field(max_length=training.MAXIMUM_CLUSTERS),
-        meta.keyed("are the selected edges.", Change.BY_HUB, "name"),
+        meta.keyed("reports the state of each selected edge.", Change.BY_HUB, "name"),
     ] = ()
 
 
 class ModelService(meta.Resource):
-    """ModelService answers requests with the model of a training, on the hub's cluster and at edges."""
+    """ModelService serves the model of a FederatedTraining, on the hub's cluster and at edges."""
 
     INFO = meta.ResourceInfo(
         kind="ModelService",
@@ -454,5 +476,7 @@ class ModelService(meta.Resource):
     )
 
     kind: Literal["ModelService"] = "ModelService"
-    spec: Annotated[ModelServiceSpec, Doc("describes the service.", _ANY)]
-    status: Annotated[ModelServiceStatus | None, Doc("is written by the hub.", Change.BY_HUB)] = None
+    spec: Annotated[ModelServiceSpec, Doc("is the desired state of the service.", _ANY)]
+    status: Annotated[
+        ModelServiceStatus | None, Doc("is the most recently observed state of the service.", Change.BY_HUB)
+    ] = None

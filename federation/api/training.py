@@ -126,7 +126,7 @@ class MetricMode(StrEnum):
 class ConfigMapSource(ApiModel):
     """A packed app in a ConfigMap of the training's namespace."""
 
-    name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", Change.UNTIL_STARTED)]
+    name: Annotated[meta.ObjectName, Doc("is the name of the ConfigMap.", Change.UNTIL_STARTED)]
     key: Annotated[
         str,
         Field(min_length=1, max_length=253, pattern=r"^[-._a-zA-Z0-9]+$"),
@@ -140,12 +140,13 @@ class ImageSource(ApiModel):
     client_app: Annotated[
         str,
         Field(max_length=512, pattern=meta.MODULE_PATTERN),
-        Doc("is the ClientApp as module:attribute.", Change.UNTIL_STARTED),
+        Doc("is the import path of the ClientApp, as module:attribute.", Change.UNTIL_STARTED),
     ]
     server_app: Annotated[
         Annotated[str, Field(max_length=512, pattern=meta.MODULE_PATTERN)] | None,
         Doc(
-            "is the ServerApp as module:attribute. If unset, spec.strategy defines the ServerApp.",
+            "is the import path of the ServerApp, as module:attribute. If unset, spec.strategy defines the "
+            "ServerApp.",
             Change.UNTIL_STARTED,
         ),
     ] = None
@@ -168,11 +169,11 @@ class AppSource(ApiModel):
 
     config_map: Annotated[
         ConfigMapSource | None,
-        Doc("takes a packed app from a ConfigMap of this namespace.", Change.UNTIL_STARTED),
+        Doc("references a ConfigMap in the same namespace that holds the packed app.", Change.UNTIL_STARTED),
     ] = None
     image: Annotated[
         ImageSource | None,
-        Doc("names the modules of an app that is installed in the image.", Change.UNTIL_STARTED),
+        Doc("specifies the modules of an app that is installed in the image.", Change.UNTIL_STARTED),
     ] = None
     oci: Annotated[
         OciSource | None,
@@ -184,8 +185,8 @@ class AppSource(ApiModel):
     path: Annotated[
         Annotated[str, Field(min_length=1, max_length=4096)] | None,
         Doc(
-            "is a directory with the app, relative to the manifest's file. Simulations read it, and "
-            "`hanse apply` packs it into a ConfigMap. It does not work with kubectl.",
+            "is the app's directory, relative to the manifest. Simulations read it, and `hanse apply` packs "
+            "it into a ConfigMap. It does not work with kubectl.",
             Change.UNTIL_STARTED,
         ),
     ] = None
@@ -204,31 +205,31 @@ class App(ApiModel):
     digest: Annotated[
         meta.Digest | None,
         Doc(
-            "is the SHA-256 that the packed app must have. If unset, any digest is accepted. "
-            "status.app.digest has the app's.",
+            "is the SHA-256 that the packed app must have. If unset, any digest is accepted. The actual "
+            "digest is reported in status.app.digest.",
             Change.UNTIL_STARTED,
         ),
     ] = None
     packages: Annotated[
         Packages | None,
         Doc(
-            "is set by `hanse apply` if the app's lock lists packages or files. A hub that cannot deliver "
-            "them does not know this field, and so refuses the training.",
+            "is set by `hanse apply` if the app's lock file lists packages or files. A hub that cannot "
+            "deliver them does not know this field, and therefore rejects the training.",
             Change.ANY_TIME,
         ),
     ] = None
     flower: Annotated[
         meta.Word | None,
         Doc(
-            "is set by `hanse apply` to the version of Flower in the app's lock, if the lock has one. A hub "
-            "that cannot run such an app does not know this field, and so refuses the training.",
+            "is set by `hanse apply` to the Flower version in the app's lock file, if there is one. A hub "
+            "that cannot run such an app does not know this field, and therefore rejects the training.",
             Change.ANY_TIME,
         ),
     ] = None
     run_config: Annotated[
         meta.ScalarMap,
         Doc(
-            "overrides the app's own configuration, key by key, with text, numbers and booleans.",
+            "overrides individual keys of the app's run config. Values can be strings, numbers or booleans.",
             Change.UNTIL_STARTED,
         ),
     ] = Field(default_factory=dict)
@@ -254,8 +255,9 @@ class StrategySpec(ApiModel):
         str,
         Field(min_length=1, max_length=128, pattern=r"^[A-Za-z_][A-Za-z0-9_.:]*$"),
         Doc(
-            "is a strategy of flwr.serverapp.strategy, or FedBuff, or Evaluation. Evaluation trains nothing, "
-            "and replaces the app's own ServerApp: clients evaluate the model in spec.model.from.",
+            "is the name of a strategy in flwr.serverapp.strategy, or FedBuff, or Evaluation. Evaluation "
+            "replaces the app's own ServerApp and trains nothing: the clients only evaluate the model in "
+            "spec.model.from.",
             Change.NEVER,
         ),
     ]
@@ -263,9 +265,9 @@ class StrategySpec(ApiModel):
     parameters: Annotated[
         meta.ScalarMap,
         Doc(
-            "are the strategy's parameters, for example fraction-train. train-config.NAME and "
-            "evaluate-config.NAME are sent to the ClientApp with each message. initial-arrays names the "
-            "function that returns the first model.",
+            "are passed to the strategy, for example fraction-train. Keys of the form train-config.NAME and "
+            "evaluate-config.NAME are sent to the ClientApp with each message, and initial-arrays specifies "
+            "the function that returns the initial model.",
             Change.NEVER,
         ),
     ] = Field(default_factory=dict)
@@ -284,27 +286,30 @@ class Clusters(ApiModel):
     selector: Annotated[
         meta.LabelSelector,
         Doc(
-            "selects clusters by the labels of their EdgeCluster; an empty one selects all. Each also has the"
-            " label `hanse.dev/cluster` with its name.",
+            "is a label selector over EdgeClusters. An empty selector matches all of them. Every cluster "
+            "also has the `hanse.dev/cluster` label, whose value is its name.",
             Change.NEXT_ROUND,
         ),
     ] = meta.LabelSelector()
     minimum: Annotated[
         int,
         Field(ge=1, le=MAXIMUM_CLUSTERS),
-        Doc("is how many clusters are needed to start and in every round.", Change.NEXT_ROUND),
+        Doc(
+            "is the number of clusters that are required to start, and to complete each round.",
+            Change.NEXT_ROUND,
+        ),
     ] = 1
     maximum: Annotated[
         int,
         Field(ge=1, le=MAXIMUM_CLUSTERS),
-        Doc("is how many clusters take part at most.", Change.NEXT_ROUND),
+        Doc("is the maximum number of clusters that participate.", Change.NEXT_ROUND),
     ] = MAXIMUM_CLUSTERS
     train_only: Annotated[
         meta.DnsLabel | None,
         Doc(
-            "is the one cluster that gets the app's Train messages. If unset, all clusters get them. The "
-            "other clusters answer queries, and evaluate this cluster's model, its local-only baseline. "
-            "`hanse report --compare` sets it.",
+            "is the only cluster that receives the app's Train messages. The other clusters answer queries "
+            "and evaluate its model, which is its local-only baseline. If unset, all clusters train. `hanse "
+            "report --compare` sets this field.",
             Change.NEVER,
         ),
     ] = None
@@ -316,47 +321,49 @@ class Round(ApiModel):
     deadline_seconds: Annotated[
         int,
         Field(ge=1, le=LONGEST_ROUND_SECONDS),
-        Doc("is how long a round waits for replies to a message, in seconds.", Change.NEXT_ROUND),
+        Doc("is the number of seconds that a round waits for the replies to a message.", Change.NEXT_ROUND),
     ] = 600
     deadline_from: Annotated[
         DeadlineFrom | None,
         Doc(
-            "specifies when deadlineSeconds begins. Defaults to Sending. With DownloadEnd it begins for "
-            "each cluster when its download ends or stalls. The app's own timeout and graceSeconds still "
-            "apply.",
+            "specifies when deadlineSeconds starts counting. With DownloadEnd, it starts for each cluster "
+            "when its download finishes or stalls. The app's own timeout and graceSeconds still apply. "
+            "Defaults to Sending.",
             Change.NEXT_ROUND,
         ),
     ] = None
     minimum_fraction: Annotated[
         meta.Fraction,
         Doc(
-            "is the fraction of the asked clusters that must reply before the deadline, as a decimal number "
-            "from 0 to 1. clusters.minimum applies as well.",
+            "is the fraction of the sampled clusters that must reply before the deadline, as a decimal "
+            "number from 0 to 1. It applies in addition to clusters.minimum.",
             Change.NEXT_ROUND,
         ),
     ] = "0"
     grace_seconds: Annotated[
         Annotated[int, Field(ge=0, le=LONGEST_ROUND_SECONDS)] | None,
         Doc(
-            "is how long a round waits for stragglers once it has enough replies (clusters.minimum and "
-            "minimumFraction), in seconds. If unset, it waits until the deadline.",
+            "is the number of seconds that a round waits for stragglers once it has enough replies for "
+            "clusters.minimum and minimumFraction. If unset, the round waits until the deadline.",
             Change.NEXT_ROUND,
         ),
     ] = None
     over_provision_fraction: Annotated[
         meta.Fraction,
         Doc(
-            "is how many more clusters the app asks than a round uses, as a decimal number from 0 to 1. "
-            'With "0.3" and 13 asked clusters, the round ends after the first 10 valid replies. It uses at '
-            "least clusters.minimum and minimumFraction.",
+            "is the fraction of extra clusters that the app samples beyond those that a round uses, as a "
+            'decimal number from 0 to 1. For example, with "0.3" and 13 sampled clusters, the round ends '
+            "after the first 10 valid replies. A round always satisfies clusters.minimum and "
+            "minimumFraction.",
             Change.NEXT_ROUND,
         ),
     ] = "0"
     late_replies: Annotated[
         LateReplies,
         Doc(
-            "specifies what happens to replies that arrive after the end of their round. With NextRound, a "
-            "straggler finishes the training message that is on its way. With Discard, its download stops.",
+            "specifies what happens to replies that arrive after their round has ended. With NextRound, a "
+            "straggler finishes the training message that is in flight. With Discard, its download is "
+            "canceled.",
             Change.NEXT_ROUND,
         ),
     ] = LateReplies.DISCARD
@@ -366,11 +373,18 @@ class Resources(ApiModel):
     """Kubernetes resource requests and limits of a container."""
 
     requests: Annotated[
-        meta.Quantities, Doc("are what the scheduler reserves, such as cpu and memory.", Change.NEXT_START)
+        meta.Quantities,
+        Doc(
+            "are the compute resources that the scheduler reserves, such as cpu and memory.",
+            Change.NEXT_START,
+        ),
     ] = Field(default_factory=dict)
     limits: Annotated[
         meta.Quantities,
-        Doc("are the most that the process may use, such as cpu and memory.", Change.NEXT_START),
+        Doc(
+            "are the maximum compute resources that the process may use, such as cpu and memory.",
+            Change.NEXT_START,
+        ),
     ] = Field(default_factory=dict)
 
 
@@ -383,15 +397,24 @@ class ClientOverride(ApiModel):
     CEL = (Rule("has(self.resources) || has(self.processes)", "give resources, processes or both"),)
 
     selector: Annotated[
-        meta.LabelSelector, Doc("selects clusters, as spec.clusters.selector does.", Change.NEXT_START)
+        meta.LabelSelector,
+        Doc(
+            "selects the clusters to which this override applies, in the same way as spec.clusters.selector.",
+            Change.NEXT_START,
+        ),
     ]
     resources: Annotated[
         Resources | None,
-        Doc("replace all of spec.client.resources, both requests and limits.", Change.NEXT_START),
+        Doc(
+            "replaces spec.client.resources entirely, including both requests and limits.", Change.NEXT_START
+        ),
     ] = None
     processes: Annotated[
         Annotated[int, Field(ge=1, le=MAXIMUM_PROCESSES)] | None,
-        Doc("replaces spec.client.processes. A client that has state keeps its ranks.", Change.NEXT_START),
+        Doc(
+            "replaces spec.client.processes. A client that already has state keeps its number of ranks.",
+            Change.NEXT_START,
+        ),
     ] = None
 
 
@@ -401,16 +424,16 @@ class Client(ApiModel):
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, preferably by digest as NAME@sha256:..., which owners' policies can "
-            "require. Defaults to the image of the edge's version of Hanse.",
+            "is the client's container image. Prefer a digest (NAME@sha256:...), which owners' policies can "
+            "require. Defaults to the image of the Hanse version that the edge runs.",
             Change.NEVER,
         ),
     ] = None
     resources: Annotated[
         Resources,
         Doc(
-            "are the resources of the client on each edge. A change replaces a client that has not started "
-            "yet, or that runs under an egress policy (`release`).",
+            "are the compute resources of the client on each edge. An update replaces clients that have not "
+            "started yet, and clients that run under an egress policy (`release`).",
             Change.NEXT_START,
         ),
     ] = Resources()
@@ -418,33 +441,35 @@ class Client(ApiModel):
         int,
         Field(ge=0, le=1000),
         Doc(
-            "is how often a client that has ended unexpectedly is restarted before its cluster fails. The "
-            "count starts over when the client makes progress, or after it has run for ten minutes. The "
-            "field also limits how often a train message that has raised an exception is sent again.",
+            "is the number of times that a client is restarted after exiting unexpectedly, before its "
+            "cluster is marked as failed. The count resets when the client makes progress or has run for ten "
+            "minutes. This field also limits how often a train message is retried after it raised an "
+            "exception.",
             Change.NEXT_START,
         ),
     ] = DEFAULT_MAXIMUM_RESTARTS
     processes: Annotated[
         Annotated[int, Field(ge=1, le=MAXIMUM_PROCESSES)] | None,
         Doc(
-            "is the number of ranks on which the ClientApp runs in the client's pod, as under torchrun. "
-            "Defaults to 1, which starts no ranks.",
+            "is the number of ranks that run the ClientApp in the client's pod, as with torchrun. Defaults "
+            "to 1, which runs it without ranks.",
             Change.NEVER,
         ),
     ] = None
     overrides: Annotated[
         Annotated[tuple[ClientOverride, ...], Field(max_length=MAXIMUM_OVERRIDES)] | None,
         meta.atomic(
-            "give some clusters other resources or processes. The first entry that matches a cluster counts.",
+            "give some clusters different resources or processes. The first entry that matches a cluster "
+            "applies.",
             Change.NEXT_START,
         ),
     ] = None
     stop_after_idle_seconds: Annotated[
         Annotated[int, Field(ge=1, le=MAXIMUM_IDLE_SECONDS)] | None,
         Doc(
-            "is how long a client may have no open message before its edge stops it, which frees its GPUs. "
-            "The next message starts it again with its saved state, but without its module variables. If "
-            "unset, a client runs until the training ends.",
+            "is the number of seconds without an open message after which the edge stops a client to free "
+            "its GPUs. The next message restarts the client with its saved state, but without its module "
+            "variables. If unset, clients run until the training ends.",
             Change.REPLACES_CLIENTS,
         ),
     ] = None
@@ -454,9 +479,11 @@ class EnvironmentObject(ApiModel):
     """A Secret or ConfigMap whose keys become environment variables."""
 
     name: Annotated[
-        meta.ObjectName, Doc("is the object's name, in the training's namespace.", Change.NEXT_START)
+        meta.ObjectName, Doc("is the name of the object in the training's namespace.", Change.NEXT_START)
     ]
-    optional: Annotated[bool, Doc("lets the aggregator start without the object.", Change.NEXT_START)] = False
+    optional: Annotated[
+        bool, Doc("allows the aggregator to start even if the object does not exist.", Change.NEXT_START)
+    ] = False
 
 
 class EnvironmentSource(ApiModel):
@@ -466,26 +493,27 @@ class EnvironmentSource(ApiModel):
 
     prefix: Annotated[
         Annotated[str, Field(max_length=253, pattern=ENVIRONMENT_PREFIX_PATTERN)] | None,
-        Doc("is put before each key to make the variable's name.", Change.NEXT_START),
+        Doc("is prepended to each key to form the name of the variable.", Change.NEXT_START),
     ] = None
     config_map_ref: Annotated[
-        EnvironmentObject | None, Doc("takes the variables from a ConfigMap.", Change.NEXT_START)
+        EnvironmentObject | None,
+        Doc("references the ConfigMap to take the variables from.", Change.NEXT_START),
     ] = None
     secret_ref: Annotated[
-        EnvironmentObject | None, Doc("takes the variables from a Secret.", Change.NEXT_START)
+        EnvironmentObject | None, Doc("references the Secret to take the variables from.", Change.NEXT_START)
     ] = None
 
 
 class DataClaim(ApiModel):
     """A claim of the training's namespace."""
 
-    claim_name: Annotated[meta.ObjectName, Doc("is the PersistentVolumeClaim's name.", Change.NEVER)]
+    claim_name: Annotated[meta.ObjectName, Doc("is the name of the PersistentVolumeClaim.", Change.NEVER)]
 
 
 class DataConfigMap(ApiModel):
     """A ConfigMap of the training's namespace."""
 
-    name: Annotated[meta.ObjectName, Doc("is the ConfigMap's name.", Change.NEVER)]
+    name: Annotated[meta.ObjectName, Doc("is the name of the ConfigMap.", Change.NEVER)]
 
 
 class ServerData(ApiModel):
@@ -502,18 +530,18 @@ class ServerData(ApiModel):
     path: Annotated[
         Annotated[str, Field(min_length=1, max_length=4096)] | None,
         Doc(
-            "is the directory that simulations read, relative to the manifest's file. Without a volume "
-            "beside it, `hanse apply` packs its files into a ConfigMap, at most 1 MiB.",
+            "is the directory that simulations read, relative to the manifest. If no volume is specified, "
+            "`hanse apply` packs its files into a ConfigMap, which can hold up to 1 MiB.",
             Change.NEVER,
         ),
     ] = None
     config_map: Annotated[
-        DataConfigMap | None, Doc("holds the files when the training runs on a cluster.", Change.NEVER)
+        DataConfigMap | None, Doc("references the ConfigMap that holds the files on a cluster.", Change.NEVER)
     ] = None
     persistent_volume_claim: Annotated[
         DataClaim | None,
         Doc(
-            "holds the files when the training runs on a cluster. It cannot be a PVC for models.",
+            "references the PVC that holds the files on a cluster. It must not be a PVC for models.",
             Change.NEVER,
         ),
     ] = None
@@ -525,19 +553,19 @@ class Server(ApiModel):
     image: Annotated[
         Image | None,
         Doc(
-            "is the container image, preferably by digest as NAME@sha256:...; the hub administrator must "
-            "allow it. Defaults to the hub's image.",
+            "is the aggregator's container image, preferably with a digest (NAME@sha256:...). The hub "
+            "administrator must allow it. Defaults to the hub's image.",
             Change.NEVER,
         ),
     ] = None
     resources: Annotated[
-        Resources, Doc("are the resources of the aggregator on the hub.", Change.NEXT_START)
+        Resources, Doc("are the compute resources of the aggregator on the hub.", Change.NEXT_START)
     ] = Resources()
     data: Annotated[
         ServerData | None,
         Doc(
-            'are files that only the ServerApp reads, such as a test set. context.node_config["data"] is '
-            "their directory, which is read-only on a cluster.",
+            "specifies files that only the ServerApp reads, such as a test set. The app finds their "
+            'directory in context.node_config["data"]. It is read-only on a cluster.',
             Change.NEVER,
         ),
     ] = None
@@ -554,17 +582,17 @@ class Server(ApiModel):
         int,
         Field(ge=0, le=1000),
         Doc(
-            "is how often an aggregator that has crashed is restarted in one round before the training "
-            "fails. Drains, evictions and other disruptions by the cluster do not count. After an "
-            "aggregator has run for ten minutes, the count starts again.",
+            "is the number of times that a crashed aggregator is restarted within one round before the "
+            "training fails. Drains, evictions and other disruptions by the cluster do not count, and the "
+            "count resets once an aggregator has run for ten minutes.",
             Change.NEXT_START,
         ),
     ] = DEFAULT_MAXIMUM_RESTARTS
     on_divergence: Annotated[
         OnDivergence,
         Doc(
-            "specifies what happens if the ServerApp runs again after a crash and does something else than "
-            "before: the training fails, or it repeats its work from the first call that differs.",
+            "specifies what happens if the ServerApp behaves differently when it is replayed after a crash: "
+            "either the training fails, or it repeats its work from the first call that differs.",
             Change.NEXT_START,
         ),
     ] = OnDivergence.FAIL_TRAINING
@@ -573,7 +601,9 @@ class Server(ApiModel):
 class SecretReference(ApiModel):
     """A Secret of the same namespace."""
 
-    secret_name: Annotated[meta.ObjectName, Doc("is the Secret's name, in the same namespace.", Change.NEVER)]
+    secret_name: Annotated[
+        meta.ObjectName, Doc("is the name of a Secret in the same namespace.", Change.NEVER)
+    ]
 
 
 class FirstModel(ApiModel):
@@ -590,15 +620,16 @@ class FirstModel(ApiModel):
     training: Annotated[
         meta.ObjectName | None,
         Doc(
-            "is an earlier training of the same namespace; in simulations, an earlier run below hanse-runs/.",
+            "is the name of an earlier training in the same namespace. In a simulation, it refers to an "
+            "earlier run in hanse-runs/.",
             Change.NEVER,
         ),
     ] = None
     url: Annotated[
         Annotated[str, Field(min_length=6, max_length=1024, pattern=model_urls.PATTERN)] | None,
         Doc(
-            "is a safetensors file or the directory of a stored model, in any storage that store supports. "
-            "It is opened with the endpoint and the credentials of this training.",
+            "is the URL of a safetensors file or of a stored model's directory, in any storage that "
+            "spec.model.store supports. It is opened with this training's endpoint and credentials.",
             Change.NEVER,
         ),
     ] = None
@@ -617,10 +648,10 @@ class BestRound(ApiModel):
     metric: Annotated[
         str,
         Field(min_length=1, max_length=128),
-        Doc("is the evaluation metric that is compared, as the app names it.", Change.NEVER),
+        Doc("is the name of the app's evaluation metric by which rounds are compared.", Change.NEVER),
     ]
     mode: Annotated[
-        MetricMode, Doc("specifies whether the largest or smallest value is the best.", Change.NEVER)
+        MetricMode, Doc("specifies whether the largest or the smallest value is best.", Change.NEVER)
     ]
 
 
@@ -645,9 +676,9 @@ class ModelOutput(ApiModel):
     store: Annotated[
         Annotated[str, Field(min_length=6, max_length=1024, pattern=model_urls.PATTERN)] | None,
         Doc(
-            "is where models are stored: pvc://CLAIM, s3://BUCKET/PREFIX, the URL of another storage that "
-            "fsspec supports and whose package is in the aggregator's image, or file:// in simulations. "
-            "Defaults to the hub's own store.",
+            "is the URL at which models are stored: pvc://CLAIM, s3://BUCKET/PREFIX, file:// in simulations, "
+            "or any other storage that fsspec supports if its package is in the aggregator's image. Defaults "
+            "to the hub's own store.",
             Change.NEVER,
         ),
     ] = None
@@ -664,9 +695,10 @@ class ModelOutput(ApiModel):
     credentials: Annotated[
         SecretReference | None,
         Doc(
-            "is the Secret for the store: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and if needed "
-            "AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION, ca.crt. For other stores it has options.json,"
-            " a JSON object with the arguments of fsspec's class.",
+            "references the Secret for the store. For S3, it contains AWS_ACCESS_KEY_ID and "
+            "AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION and "
+            "ca.crt. For other stores, it contains options.json, a JSON object with the arguments of the "
+            "fsspec class.",
             Change.NEVER,
         ),
     ] = None
@@ -674,8 +706,8 @@ class ModelOutput(ApiModel):
         int,
         Field(ge=1, le=10_000),
         Doc(
-            "is how many models are kept under the training's name, those of earlier trainings included. "
-            "A model never displaces that of a training with more rounds.",
+            "is the number of models that are kept under the training's name, including those of earlier "
+            "trainings. A model never displaces one from a training with more rounds.",
             Change.NEXT_ROUND,
         ),
     ] = 3
@@ -683,7 +715,8 @@ class ModelOutput(ApiModel):
         FirstModel | None,
         Field(alias="from"),
         Doc(
-            "is the model with which the training starts. Defaults to the app's initial model.", Change.NEVER
+            "specifies the model from which the training starts. Defaults to the app's initial model.",
+            Change.NEVER,
         ),
     ] = None
     keep: Annotated[
@@ -696,8 +729,8 @@ class ModelOutput(ApiModel):
     stop_after_rounds_without_gain: Annotated[
         Annotated[int, Field(ge=1, le=1_000_000)] | None,
         Doc(
-            "enables early stopping, and is its patience: the training ends after this many evaluated "
-            "rounds that were not better than the best one before them.",
+            "enables early stopping with this patience: the training ends after this many evaluated rounds "
+            "that did not improve on the best round before them.",
             Change.NEVER,
         ),
     ] = None
@@ -707,7 +740,7 @@ class TrackerSecret(ApiModel):
     """A Secret of the same namespace, which may be corrected later."""
 
     secret_name: Annotated[
-        meta.ObjectName, Doc("is the Secret's name, in the same namespace.", Change.ANY_TIME)
+        meta.ObjectName, Doc("is the name of a Secret in the same namespace.", Change.ANY_TIME)
     ]
 
 
@@ -716,11 +749,11 @@ class MlflowTracking(ApiModel):
 
     url: Annotated[
         Annotated[str, Field(min_length=8, max_length=512, pattern=TRACKER_PATTERN)],
-        Doc("is the server's address, for example https://mlflow.example.", Change.ANY_TIME),
+        Doc("is the URL of the MLflow server, for example https://mlflow.example.", Change.ANY_TIME),
     ]
     experiment: Annotated[
         Annotated[str, Field(min_length=1, max_length=256)] | None,
-        Doc("is the experiment's name. Defaults to the training's namespace.", Change.ANY_TIME),
+        Doc("is the name of the experiment. Defaults to the training's namespace.", Change.ANY_TIME),
     ] = None
     registered_model: Annotated[
         Annotated[str, Field(min_length=1, max_length=256, pattern=r"^[^/:]+$")] | None,
@@ -733,8 +766,8 @@ class MlflowTracking(ApiModel):
     credentials: Annotated[
         TrackerSecret | None,
         Doc(
-            "is the Secret for the server: MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or "
-            "MLFLOW_TRACKING_TOKEN, and if needed ca.crt.",
+            "references the Secret for the server. It contains either MLFLOW_TRACKING_USERNAME and "
+            "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -744,7 +777,7 @@ class Tracking(ApiModel):
     """Experiment trackers. If one is down, the training continues, and the tracker gets the rest later."""
 
     mlflow: Annotated[
-        MlflowTracking | None, Doc("logs the training in an MLflow server.", Change.ANY_TIME)
+        MlflowTracking | None, Doc("logs the training to an MLflow server.", Change.ANY_TIME)
     ] = None
 
 
@@ -772,17 +805,17 @@ class UpdateChecks(ApiModel):
     structure: Annotated[
         Structure,
         Doc(
-            "specifies which arrays a reply to a training message must have. AsSent: those that were sent, "
-            "with the same shapes and types (floats of any width and integers can replace floats, integers "
-            "of any width can replace integers), or any bytes for an array that was sent as opaque bytes. "
-            "Any: no restriction, including opaque bytes, whose values are not checked.",
+            "specifies which arrays a reply to a training message must contain. AsSent requires the arrays "
+            "that were sent, with the same shapes and types. Floats can be replaced with floats of any width "
+            "or with integers, integers with integers of any width, and opaque bytes with any bytes. Any "
+            "allows everything, including opaque bytes, whose values are not checked.",
             Change.NEXT_START,
         ),
     ] = Structure.AS_SENT
     on_violation: Annotated[
         OnViolation,
         Doc(
-            "specifies whether an update that fails a check is ignored or ends the training.",
+            "specifies whether an update that fails a check is ignored or fails the training.",
             Change.NEXT_START,
         ),
     ] = OnViolation.REFUSE_UPDATE
@@ -807,7 +840,7 @@ class DifferentialPrivacy(ApiModel):
     clipping_norm: Annotated[
         meta.DecimalText | None,
         Doc(
-            "is the L2 norm that updates are clipped to. It has an effect only on a private dataset.",
+            "is the L2 norm to which updates are clipped. It only has an effect on a private dataset.",
             Change.NEVER,
         ),
     ] = None
@@ -831,22 +864,21 @@ class Privacy(ApiModel):
     differential_privacy: Annotated[
         DifferentialPrivacy | None,
         Doc(
-            "is the promise of differential privacy. Each client then mixes a secret into the app's seeds, "
-            "unless its dataset is private.",
+            "declares the differential privacy that the training promises. If it is set, each client mixes a "
+            "secret into the app's seeds, unless its dataset is private.",
             Change.NEVER,
         ),
     ] = None
     secure_aggregation: Annotated[
         SecureAggregation | None,
         Doc(
-            "enables secure aggregation: the gates add random masks to their updates, which cancel in the "
-            "sum. So the hub learns only the average of the model's arrays, and the sum of other arrays "
-            f"and of those in replies to queries. The members are the {MINIMUM_MEMBERS} to "
-            f"{MAXIMUM_MEMBERS} clusters that are connected at the start. All get the same model and "
-            "config. Updates are weighted by each dataset's spec.declare.examples. That count and metrics "
-            "are not masked, except metrics with shared noise. "
-            "A value takes 8 bytes; in float32 arrays of 16,384 values or more it takes 4, "
-            "and may change by 64 in a round.",
+            "enables secure aggregation: the gates add random masks to their updates that cancel in the sum, "
+            "so the hub learns only the average of the model's arrays, and the sum of other arrays and of "
+            f"those in replies to queries. The members are the {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS} "
+            "clusters that are connected at the start, and all of them receive the same model and config. "
+            "Updates are weighted by each dataset's spec.declare.examples. That count and metrics are not "
+            "masked, except metrics with shared noise. A value takes 8 bytes; in float32 arrays of 16,384 "
+            "values or more it takes 4, and may change by 64 in a round.",
             Change.NEVER,
         ),
     ] = None
@@ -863,18 +895,19 @@ class Communication(ApiModel):
     encoding: Annotated[
         Encoding | None,
         Doc(
-            "specifies when arrays of 64 KiB or more travel as exact differences. Defaults to Auto. Auto "
-            "measures each link, and uses them below 500 Mbit/s, but not in simulations. The model is the "
-            "same. Older clients, and gates with filters, noise or secure aggregation, use Plain.",
+            "specifies when arrays of 64 KiB or more are sent as lossless deltas, which does not change the "
+            "model. Auto measures each link and uses deltas below 500 Mbit/s, except in simulations. Older "
+            "clients, and gates with filters, noise or secure aggregation, always use Plain. Defaults to "
+            "Auto.",
             Change.NEXT_START,
         ),
     ] = None
     update_precision: Annotated[
         UpdatePrecision | None,
         Doc(
-            "specifies whether clients round float arrays of 64 KiB or more, which makes their differences "
-            "smaller. Defaults to Exact. A value moves by at most 1/32 of the root mean square of its "
-            "array's change. Older clients, and those whose gates filter or add noise, do not round.",
+            "specifies whether clients round float arrays of 64 KiB or more to make their deltas smaller. A "
+            "value moves by at most 1/32 of the root mean square of its array's change. Older clients, and "
+            "those whose gates filter or add noise, never round. Defaults to Exact.",
             Change.NEVER,
         ),
     ] = None
@@ -977,7 +1010,7 @@ class FederatedTrainingSpec(ApiModel):
         only_evaluates = self.strategy is not None and self.strategy.name == EVALUATION
         return self.privacy.secure_aggregation is not None and not only_evaluates
 
-    app: Annotated[App, Doc("is the Flower app.", Change.UNTIL_STARTED)]
+    app: Annotated[App, Doc("specifies the Flower app to run.", Change.UNTIL_STARTED)]
     signatures: Annotated[
         Annotated[
             tuple[Annotated[str, Field(max_length=MAXIMUM_SIGNATURE_CHARACTERS)], ...],
@@ -985,8 +1018,9 @@ class FederatedTrainingSpec(ApiModel):
         ]
         | None,
         meta.atomic(
-            "are signatures and reviews of the app, each as JSON text: a Sigstore bundle, or a signature of "
-            "Flower. Edges check them. `hanse apply` adds those in the app's directory .signatures.",
+            "are signatures and reviews of the app, which edges verify. Each is a JSON string that holds a "
+            "Sigstore bundle or a Flower signature. `hanse apply` adds those in the app's .signatures "
+            "directory.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -994,17 +1028,20 @@ class FederatedTrainingSpec(ApiModel):
         StrategySpec | None,
         Doc("defines the ServerApp of an app that has only a ClientApp.", Change.BUT_ROUNDS),
     ] = None
-    dataset: Annotated[meta.DnsLabel, Doc("is the dataset that an edge must offer, by name.", Change.NEVER)]
+    dataset: Annotated[
+        meta.DnsLabel,
+        Doc("is the name of the dataset that an edge must offer in order to participate.", Change.NEVER),
+    ]
     purpose: Annotated[
         Annotated[str, Field(min_length=1, max_length=MAXIMUM_PURPOSE_CHARACTERS)] | None,
         Doc(
-            "tells the owners what their data are used for. Their rules can match it, and their audit logs "
-            "record it. After a change, clients restart and owners must approve again.",
+            "tells data owners what their data is used for. Their rules can match it, and their audit logs "
+            "record it. An update restarts the clients and requires new approvals.",
             Change.ANY_TIME,
         ),
     ] = None
     clusters: Annotated[
-        Clusters, Doc("specifies which clusters take part, and how many.", Change.NEXT_ROUND)
+        Clusters, Doc("specifies which clusters participate, and how many.", Change.NEXT_ROUND)
     ] = Clusters()
     round: Annotated[
         Round, Doc("specifies how long a round waits, and for how many clusters.", Change.NEXT_ROUND)
@@ -1012,64 +1049,73 @@ class FederatedTrainingSpec(ApiModel):
     client: Annotated[
         Client, Doc("configures the process that runs the ClientApp at each edge.", Change.NEXT_START)
     ] = Client()
-    server: Annotated[Server, Doc("is the training's aggregator.", Change.NEXT_START)] = Server()
+    server: Annotated[
+        Server, Doc("configures the aggregator, which runs the ServerApp on the hub.", Change.NEXT_START)
+    ] = Server()
     model: Annotated[ModelOutput, Doc("specifies which model is stored, and where.", Change.NEXT_ROUND)] = (
         ModelOutput()
     )
     tracking: Annotated[
         Tracking,
-        Doc("names experiment trackers that get the training's metrics and its model.", Change.ANY_TIME),
+        Doc(
+            "specifies the experiment trackers that receive the training's metrics and model.",
+            Change.ANY_TIME,
+        ),
     ] = Tracking()
     update_checks: Annotated[
-        UpdateChecks, Doc("are the checks that an update must pass before it counts.", Change.NEXT_START)
+        UpdateChecks,
+        Doc("specifies the checks that an update must pass before it is aggregated.", Change.NEXT_START),
     ] = UpdateChecks()
-    privacy: Annotated[Privacy, Doc("is what the training promises to the data's owners.", Change.NEVER)] = (
-        Privacy()
-    )
+    privacy: Annotated[
+        Privacy, Doc("specifies the protections that the training promises to data owners.", Change.NEVER)
+    ] = Privacy()
     confidential: Annotated[
         Confidential | None,
         Doc(
             "runs the aggregator in Confidential Containers on AMD SEV-SNP, and makes each gate verify it. "
-            "It needs an S3 store, and an image that is named by digest, pulled without a login, and sets "
-            "no variables beyond those of Hanse's images. Image and journal take the guest's memory, so set "
-            "server.resources.limits. After a crash, pause, suspension or preemption it begins at round 1. "
-            "The pod can connect to any address. Traces and drift are not recorded.",
+            "This requires an S3 store, and an image that is pinned by digest, can be pulled without a "
+            "login, and sets no variables beyond those of Hanse's images. Set server.resources.limits, "
+            "because the image and the journal use the guest's memory. The training starts over at round 1 "
+            "after a crash, pause, suspension or preemption. The pod can connect to any address, and traces "
+            "and drift are not recorded.",
             Change.NEVER,
         ),
     ] = None
     communication: Annotated[
-        Communication, Doc("specifies how models and updates travel.", Change.NEXT_START)
+        Communication, Doc("specifies how models and updates are transferred.", Change.NEXT_START)
     ] = Communication()
     suspend: Annotated[
         bool,
         Doc(
-            "ends all pods of the training; false resumes it in the same round, unless it is confidential.",
+            "specifies whether all pods of the training are stopped. Setting it back to false resumes the "
+            "training in the same round, unless it is confidential.",
             Change.ANY_TIME,
         ),
     ] = False
     stop: Annotated[
         bool,
         Doc(
-            "ends the training permanently and at once. Its status stays. The model of its last round is "
-            "stored, unless the training is suspended or waits.",
+            "ends the training immediately and permanently, and keeps its status. The model of its last "
+            "round is stored, unless the training is suspended or waiting. `hanse trainings stop` sets this "
+            "field.",
             Change.ONCE,
         ),
     ] = False
     active_deadline_seconds: Annotated[
         Annotated[int, Field(ge=1, le=2**31 - 1)] | None,
         Doc(
-            "is how many seconds the training may take, waits included. Defaults to no limit. At the "
-            "deadline, it stores the model of its last round, unless it waits, and fails. As with a Job, "
-            "the time begins again after a suspension.",
+            "is the number of seconds that the training may take, including waits. At the deadline, the "
+            "training fails after storing the model of its last round, which it cannot do while it is "
+            "waiting. As with a Job, the timer resets after a suspension. If unset, there is no limit.",
             Change.ANY_TIME,
         ),
     ] = None
     pre_running_deadline_seconds: Annotated[
         Annotated[int, Field(ge=1, le=2**31 - 1)] | None,
         Doc(
-            "is how many seconds the training may wait for its first round, for example for approvals or "
-            "slots. Defaults to no limit. At the deadline, it fails. The time begins again after a "
-            "suspension.",
+            "is the number of seconds that the training may wait for its first round, for example for "
+            "approvals or slots, before it fails. The timer resets after a suspension. If unset, there is no "
+            "limit.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -1077,9 +1123,9 @@ class FederatedTrainingSpec(ApiModel):
         Annotated[int, Field(ge=0, le=2**31 - 1)] | None,
         Doc(
             (
-                "is how many seconds after its end the training is deleted, but not its models. If unset, "
-                "it is never deleted, unless the hub has the setting finished_trainings_kept. With "
-                "retrainPolicy OnChange the object stays, and only what belongs to it is deleted."
+                "is the number of seconds after which a finished training is deleted. Its models are kept. "
+                "With retrainPolicy OnChange, the object remains and only its dependents are deleted. If "
+                "unset, the training is never deleted, unless the hub sets finished_trainings_kept."
             ),
             Change.ANY_TIME,
         ),
@@ -1087,27 +1133,27 @@ class FederatedTrainingSpec(ApiModel):
     retrain_policy: Annotated[
         RetrainPolicy | None,
         Doc(
-            "specifies whether a training that has ended trains again when its spec changes. Defaults to "
-            "Never. With OnChange, it stores another version of its model, and every field can change after "
-            "the end. Changes of suspend, purpose, tracking, retry, discardRun, the two deadlines and "
-            "ttlSecondsAfterFinished do not count, nor do changes made before OnChange was set. Use it with "
-            "GitOps tools, which would create a deleted object again.",
+            "specifies whether a finished training runs again when its spec changes. With OnChange, every "
+            "field can be updated after the end, and the new run stores another version of the model. "
+            "Changes to suspend, purpose, tracking, retry, discardRun, the two deadlines and "
+            "ttlSecondsAfterFinished do not start a run, nor do changes made before OnChange was set. Use "
+            "OnChange with GitOps tools, which would re-create a deleted object. Defaults to Never.",
             Change.ANY_TIME,
         ),
     ] = None
     retry: Annotated[
         Annotated[int, Field(ge=0, le=2**31 - 1)] | None,
         Doc(
-            "continues a failed training in its round when it is raised above status.retry. "
-            "`hanse trainings retry` does that.",
+            "is a counter that continues a failed training in its round when it is raised above "
+            "status.retry. `hanse trainings retry` raises it.",
             Change.ANY_TIME,
         ),
     ] = None
     retrain: Annotated[
         Annotated[int, Field(ge=0, le=2**31 - 1)] | None,
         Doc(
-            "is a counter that starts a new run when it changes after the end, if retrainPolicy is OnChange. "
-            "`hanse trainings retrain` raises it. Omit it in Git, so that GitOps tools leave it alone.",
+            "is a counter that `hanse trainings retrain` raises to start a new run with an otherwise "
+            "unchanged spec. Omit it from manifests in Git, so that GitOps tools do not reset it.",
             Change.NEVER,
         ),
     ] = None
@@ -1169,10 +1215,12 @@ class RoundStatus(StatusModel):
     """The round counters."""
 
     current: Annotated[
-        meta.Count, Doc("is the current or last round; 0 before the first.", Change.BY_HUB)
+        meta.Count, Doc("is the current or last round, or 0 before the first.", Change.BY_HUB)
     ] = 0
     total: Annotated[meta.Count | None, Doc("is the number of rounds, if known.", Change.BY_HUB)] = None
-    started_at: Annotated[datetime | None, Doc("is when the current round began.", Change.BY_HUB)] = None
+    started_at: Annotated[
+        datetime | None, Doc("is the time at which the current round began.", Change.BY_HUB)
+    ] = None
     median_seconds: Annotated[
         meta.DecimalText | None,
         Doc("is the median duration of the finished rounds, in seconds.", Change.BY_HUB),
@@ -1180,11 +1228,14 @@ class RoundStatus(StatusModel):
     asked: Annotated[
         meta.Count | None,
         Doc(
-            "is how many clusters were asked to train in this round; absent when no more replies are needed.",
+            "is the number of clusters that were asked to train in this round. It is absent when no more "
+            "replies are needed.",
             Change.BY_HUB,
         ),
     ] = None
-    reported: Annotated[meta.Count | None, Doc("is how many of them have replied.", Change.BY_HUB)] = None
+    reported: Annotated[
+        meta.Count | None, Doc("is the number of those clusters that have replied.", Change.BY_HUB)
+    ] = None
     awaited: Annotated[
         Annotated[tuple[meta.DnsLabel, ...], Field(max_length=MAXIMUM_CLUSTERS)] | None,
         meta.atomic("are the clusters that were asked and have not replied yet.", Change.BY_HUB),
@@ -1195,47 +1246,63 @@ class ClusterTransfer(StatusModel):
     """A message on its way. Bytes are counted as decoded, so with differences fewer cross the line."""
 
     direction: Annotated[Direction, Doc("is Download for a message to the cluster.", Change.BY_HUB)]
-    done_bytes: Annotated[meta.BigCount, Doc("is how much of the message has arrived.", Change.BY_HUB)]
-    total_bytes: Annotated[meta.BigCount, Doc("is the message's size without encoding.", Change.BY_HUB)]
-    bytes_per_second: Annotated[meta.BigCount | None, Doc("is how fast doneBytes grows.", Change.BY_HUB)] = (
-        None
-    )
-    seconds_left: Annotated[meta.BigCount | None, Doc("is the time left at that speed.", Change.BY_HUB)] = (
-        None
-    )
+    done_bytes: Annotated[meta.BigCount, Doc("is the number of bytes that have arrived.", Change.BY_HUB)]
+    total_bytes: Annotated[meta.BigCount, Doc("is the size of the message before encoding.", Change.BY_HUB)]
+    bytes_per_second: Annotated[
+        meta.BigCount | None, Doc("is the rate at which doneBytes is growing.", Change.BY_HUB)
+    ] = None
+    seconds_left: Annotated[
+        meta.BigCount | None, Doc("is the estimated time remaining at that rate.", Change.BY_HUB)
+    ] = None
 
 
 class ClusterStatus(StatusModel):
     """The state of one cluster in the training."""
 
-    name: Annotated[meta.DnsLabel, Doc("is the EdgeCluster's name.", Change.BY_HUB)]
+    name: Annotated[meta.DnsLabel, Doc("is the name of the EdgeCluster.", Change.BY_HUB)]
     state: Annotated[ClusterState, Doc("is the state of the cluster in this training.", Change.BY_HUB)]
-    reason: Annotated[meta.Word | None, Doc("is why, as one CamelCase word.", Change.BY_HUB)] = None
+    reason: Annotated[
+        meta.Word | None, Doc("is a machine-readable CamelCase reason for the state.", Change.BY_HUB)
+    ] = None
     message: Annotated[
         Annotated[str, Field(max_length=1024)] | None,
-        Doc("is one sentence for people with the next step.", Change.BY_HUB),
+        Doc("is a human-readable explanation that includes the next step.", Change.BY_HUB),
     ] = None
-    round: Annotated[meta.Count | None, Doc("is the round of its last message.", Change.BY_HUB)] = None
-    examples: Annotated[
-        meta.BigCount | None, Doc("is the number of examples of its last update.", Change.BY_HUB)
-    ] = None
-    last_update_at: Annotated[datetime | None, Doc("is when its last update arrived.", Change.BY_HUB)] = None
-    bytes_up: Annotated[meta.BigCount | None, Doc("is how many bytes it has sent.", Change.BY_HUB)] = None
-    bytes_down: Annotated[meta.BigCount | None, Doc("is how many bytes it has received.", Change.BY_HUB)] = (
+    round: Annotated[meta.Count | None, Doc("is the round of the cluster's last message.", Change.BY_HUB)] = (
         None
     )
+    examples: Annotated[
+        meta.BigCount | None, Doc("is the number of examples in the cluster's last update.", Change.BY_HUB)
+    ] = None
+    last_update_at: Annotated[
+        datetime | None, Doc("is the time at which the cluster's last update arrived.", Change.BY_HUB)
+    ] = None
+    bytes_up: Annotated[
+        meta.BigCount | None, Doc("is the number of bytes that the cluster has sent.", Change.BY_HUB)
+    ] = None
+    bytes_down: Annotated[
+        meta.BigCount | None, Doc("is the number of bytes that the cluster has received.", Change.BY_HUB)
+    ] = None
     transfer: Annotated[
         ClusterTransfer | None,
-        Doc(f"is its current download or upload, for the {SHOWN_TRANSFERS} slowest clusters.", Change.BY_HUB),
+        Doc(
+            f"describes the cluster's current download or upload. It is set only for the {SHOWN_TRANSFERS} "
+            "slowest clusters.",
+            Change.BY_HUB,
+        ),
     ] = None
     override: Annotated[
         meta.Count | None,
-        Doc("is the index of its entry in spec.client.overrides, from 0; absent without one.", Change.BY_HUB),
+        Doc(
+            "is the zero-based index of the cluster's entry in spec.client.overrides, if one matches.",
+            Change.BY_HUB,
+        ),
     ] = None
     processes: Annotated[
         meta.Count | None,
         Doc(
-            "is the number of its client's ranks, if that differs from spec.client.processes.", Change.BY_HUB
+            "is the number of ranks of the cluster's client, if that differs from spec.client.processes.",
+            Change.BY_HUB,
         ),
     ] = None
 
@@ -1243,7 +1310,7 @@ class ClusterStatus(StatusModel):
 class MetricsEntry(StatusModel):
     """The metrics of one phase of one round."""
 
-    round: Annotated[meta.Count, Doc("is the round.", Change.BY_HUB)]
+    round: Annotated[meta.Count, Doc("is the round that produced the metrics.", Change.BY_HUB)]
     phase: Annotated[MetricPhase, Doc("is the phase of the round that produced the metrics.", Change.BY_HUB)]
     values: Annotated[
         dict[str, Annotated[str, Field(max_length=32)]],
@@ -1255,9 +1322,9 @@ class MetricsEntry(StatusModel):
 class ModelStatus(StatusModel):
     """The last stored model."""
 
-    uri: Annotated[meta.Uri, Doc("is where the model is.", Change.BY_HUB)]
+    uri: Annotated[meta.Uri, Doc("is the location of the stored model.", Change.BY_HUB)]
     sha256: Annotated[meta.Sha256, Doc("is the SHA-256 of the model's file.", Change.BY_HUB)]
-    round: Annotated[meta.Count, Doc("is the round that made it.", Change.BY_HUB)]
+    round: Annotated[meta.Count, Doc("is the round that produced the model.", Change.BY_HUB)]
 
 
 class PackageStoreStatus(StatusModel):
@@ -1266,7 +1333,7 @@ class PackageStoreStatus(StatusModel):
     claim: Annotated[meta.ShortText, Doc("is the PVC in the training's namespace.", Change.BY_HUB)]
     image: Annotated[
         Annotated[str, Field(max_length=1024)],
-        Doc("is the image of the pod through which `hanse apply` uploads.", Change.BY_HUB),
+        Doc("is the image of the pod through which `hanse apply` uploads packages.", Change.BY_HUB),
     ]
     processors: Annotated[
         tuple[meta.Word, ...],
@@ -1291,7 +1358,7 @@ class AppStatus(StatusModel):
     digest: Annotated[meta.Digest, Doc("is the SHA-256 of the packed app.", Change.BY_HUB)]
     package_store: Annotated[
         PackageStoreStatus | None,
-        Doc("is where the app's wheels and files are, if its lock lists any.", Change.BY_HUB),
+        Doc("is the location of the app's wheels and files, if its lock file lists any.", Change.BY_HUB),
     ] = None
 
 
@@ -1299,10 +1366,10 @@ class Transfer(StatusModel):
     """The bytes that were sent since the start."""
 
     bytes_up: Annotated[
-        meta.BigCount, Doc("is how many bytes edges have sent to the hub.", Change.BY_HUB)
+        meta.BigCount, Doc("is the number of bytes that edges have sent to the hub.", Change.BY_HUB)
     ] = 0
     bytes_down: Annotated[
-        meta.BigCount, Doc("is how many bytes the hub has sent to edges.", Change.BY_HUB)
+        meta.BigCount, Doc("is the number of bytes that the hub has sent to edges.", Change.BY_HUB)
     ] = 0
 
 
@@ -1311,9 +1378,9 @@ class RunStatus(StatusModel):
 
     number: Annotated[
         Annotated[int, Field(ge=2, le=2**31 - 1)],
-        Doc("counts the runs; the first change gives 2.", Change.BY_HUB),
+        Doc("is the number of this run. The first change of the spec starts run 2.", Change.BY_HUB),
     ]
-    created_at: Annotated[datetime, Doc("is when the change was seen.", Change.BY_HUB)]
+    created_at: Annotated[datetime, Doc("is the time at which the hub observed the change.", Change.BY_HUB)]
     last_completed_model: Annotated[
         ModelStatus | None, Doc("is the model of the last earlier run that completed.", Change.BY_HUB)
     ] = None
@@ -1322,14 +1389,24 @@ class RunStatus(StatusModel):
 class TrainingSummary(StatusModel):
     """The text of print columns, because a column can show only one field."""
 
-    round: Annotated[Annotated[str, Field(max_length=32)] | None, Doc("is like 7/20.", Change.BY_HUB)] = None
+    round: Annotated[
+        Annotated[str, Field(max_length=32)] | None,
+        Doc("is the current and the total number of rounds, such as 7/20.", Change.BY_HUB),
+    ] = None
     clusters: Annotated[
         Annotated[str, Field(max_length=32)] | None,
-        Doc("is how many clusters take part, of those selected or needed, like 4/5.", Change.BY_HUB),
+        Doc(
+            "is the number of participating clusters out of those selected or required, such as 4/5.",
+            Change.BY_HUB,
+        ),
     ] = None
     metric: Annotated[
         meta.ShortText | None,
-        Doc("is the main metric, like accuracy=0.812; after the end, that of the model.", Change.BY_HUB),
+        Doc(
+            "is the main metric, such as accuracy=0.812. Once the training has ended, it is that of the "
+            "stored model.",
+            Change.BY_HUB,
+        ),
     ] = None
     reason: Annotated[
         meta.Word | None, Doc("is the reason of the condition that explains the phase.", Change.BY_HUB)
@@ -1341,29 +1418,37 @@ class FederatedTrainingStatus(StatusModel):
 
     observed_generation: Annotated[
         meta.ObservedGeneration | None,
-        Doc("is the metadata.generation that the status describes; -1 before the first.", Change.BY_HUB),
+        Doc(
+            "is the metadata.generation that this status describes, or -1 before the first one is processed.",
+            Change.BY_HUB,
+        ),
     ] = None
     phase: Annotated[
         TrainingPhase | None,
-        Doc("is one word for people. Programs should read the conditions.", Change.BY_HUB),
+        Doc(
+            "is a high-level summary of the training's state. Programs should read the conditions instead.",
+            Change.BY_HUB,
+        ),
     ] = None
     conditions: Annotated[meta.Conditions, meta.CONDITIONS] = ()
     started_at: Annotated[
         datetime | None,
-        Doc("is when the first round began.", Change.BY_HUB),
+        Doc("is the time at which the first round began.", Change.BY_HUB),
     ] = None
     completed_at: Annotated[
-        datetime | None, Doc("is when the training ended, in success or failure.", Change.BY_HUB)
+        datetime | None,
+        Doc("is the time at which the training ended, whether or not it succeeded.", Change.BY_HUB),
     ] = None
     ending: Annotated[
-        Ending | None, Doc("has the parts of the message of Completed or Failed.", Change.BY_HUB)
+        Ending | None,
+        Doc("contains the structured parts of the Completed or Failed condition's message.", Change.BY_HUB),
     ] = None
-    round: Annotated[RoundStatus | None, Doc("has the round counters.", Change.BY_HUB)] = None
+    round: Annotated[RoundStatus | None, Doc("reports the progress of the rounds.", Change.BY_HUB)] = None
     clusters: Annotated[
         tuple[ClusterStatus, ...],
         Field(max_length=MAXIMUM_CLUSTERS),
         meta.keyed(
-            "show for each selected cluster whether it takes part, and if not, why.",
+            "reports for each selected cluster whether it is participating, and if not, why.",
             Change.BY_HUB,
             "name",
         ),
@@ -1372,7 +1457,10 @@ class FederatedTrainingStatus(StatusModel):
         tuple[MetricsEntry, ...],
         Field(max_length=KEPT_METRICS, exclude_if=operator.not_),
         meta.keyed(
-            "are ten entries, oldest first: the stored model's and the last.", Change.BY_HUB, "round", "phase"
+            "contains up to ten entries, oldest first: those of the stored model, and the most recent ones.",
+            Change.BY_HUB,
+            "round",
+            "phase",
         ),
     ] = ()
     privacy: Annotated[
@@ -1382,60 +1470,66 @@ class FederatedTrainingStatus(StatusModel):
     model: Annotated[ModelStatus | None, Doc("is the last stored model.", Change.BY_HUB)] = None
     earlier_model: Annotated[
         ModelStatus | None,
-        Doc("is the model from before the current run or retry, until that stores its own.", Change.BY_HUB),
+        Doc(
+            "is the model from before the current run or retry. It is set until that run stores its own.",
+            Change.BY_HUB,
+        ),
     ] = None
     app: Annotated[AppStatus | None, Doc("describes the app that the training uses.", Change.BY_HUB)] = None
     transfer: Annotated[
-        Transfer | None, Doc("is how much data was transferred since the start.", Change.BY_HUB)
+        Transfer | None, Doc("reports how much data has been transferred since the start.", Change.BY_HUB)
     ] = None
     phase_seconds: Annotated[
         dict[str, meta.DecimalText],
         Field(max_length=32, exclude_if=operator.not_),
-        Doc("is how much time each phase has taken, in seconds.", Change.BY_HUB),
+        Doc("is the number of seconds spent in each phase.", Change.BY_HUB),
     ] = Field(default_factory=dict)
     spec_digest: Annotated[
         meta.Digest | None,
         Doc(
-            "identifies the spec of the current or last run, if spec.retrainPolicy is OnChange. If a change "
-            "of the spec after the end gives another digest, the training trains again.",
+            "identifies the spec of the current or last run, if spec.retrainPolicy is OnChange. A new run "
+            "starts if the spec has a different digest after the end.",
             Change.BY_HUB,
         ),
     ] = None
     fixed_spec_digest: Annotated[
         meta.Digest | None,
         Doc(
-            "identifies the fields of that spec which cannot change during a run. While they stay the same, "
-            "a failed run keeps its rounds for a retry.",
+            "identifies the fields of that spec that cannot change during a run. As long as they stay the "
+            "same, a failed run keeps its rounds for a retry.",
             Change.BY_HUB,
         ),
     ] = None
     original_uid: Annotated[
         meta.Word | None,
         Doc(
-            "is the uid before an import or a restore. Journal and edges know the training by it.",
+            "is the uid from before an import or a restore, by which the journal and the edges identify the "
+            "training.",
             Change.BY_HUB,
         ),
     ] = None
     original_created_at: Annotated[
         datetime | None,
         Doc(
-            "is the creationTimestamp before an import or a restore. Certificates since then are valid.",
+            "is the creationTimestamp from before an import or a restore. Certificates that were issued "
+            "since then are valid.",
             Change.BY_HUB,
         ),
     ] = None
     run: Annotated[
-        RunStatus | None, Doc("describes the current run; absent for the first.", Change.BY_HUB)
+        RunStatus | None, Doc("describes the current run. It is absent during the first run.", Change.BY_HUB)
     ] = None
     retry: Annotated[
         meta.Count | None,
         Doc(
-            "is the highest spec.retry that the hub has seen. A failed training without it cannot continue.",
+            "is the highest spec.retry that the hub has observed. A failed training cannot be retried if "
+            "this field is absent.",
             Change.BY_HUB,
         ),
     ] = None
-    summary: Annotated[TrainingSummary | None, Doc("has the texts of kubectl's columns.", Change.BY_HUB)] = (
-        None
-    )
+    summary: Annotated[
+        TrainingSummary | None, Doc("contains the values of kubectl's columns.", Change.BY_HUB)
+    ] = None
 
     @property
     def current_round(self) -> int:
@@ -1482,6 +1576,7 @@ class FederatedTraining(meta.Resource):
         ),
     )
     CHANGEABLE_IF = _MAY_TRAIN_AGAIN
+    CHANGEABLE_IN_WORDS = "the training has ended and retrainPolicy is OnChange"
     ADMISSION = (
         Rule(
             f"({_MAY_TRAIN_AGAIN}) || !has(self.spec.strategy) || !has(oldSelf.spec.strategy) || "
@@ -1512,5 +1607,8 @@ class FederatedTraining(meta.Resource):
     )
 
     kind: Literal["FederatedTraining"] = "FederatedTraining"
-    spec: Annotated[FederatedTrainingSpec, Doc("describes the training.", Change.ANY_TIME)]
-    status: Annotated[FederatedTrainingStatus | None, Doc("is written by the hub.", Change.BY_HUB)] = None
+    spec: Annotated[FederatedTrainingSpec, Doc("is the desired state of the training.", Change.ANY_TIME)]
+    status: Annotated[
+        FederatedTrainingStatus | None,
+        Doc("is the most recently observed state of the training.", Change.BY_HUB),
+    ] = None

@@ -38,18 +38,20 @@ class EndingNotice(StatusModel):
             _HUB,
         ),
     ]
-    details: Annotated[meta.Message, Doc("has the facts, for people.", _HUB)] = ""
+    details: Annotated[meta.Message, Doc("is a human-readable description of the notice.", _HUB)] = ""
 
 
 class Ending(StatusModel):
     """How a training has completed or failed. The reason is that of its condition Completed or Failed."""
 
-    cause: Annotated[meta.Message, Doc("is what has happened, for people.", _HUB)]
-    remedy: Annotated[meta.Message, Doc("is what to change before the training runs again.", _HUB)] = ""
+    cause: Annotated[meta.Message, Doc("is a human-readable description of what happened.", _HUB)]
+    remedy: Annotated[
+        meta.Message, Doc("describes what to change before running the training again.", _HUB)
+    ] = ""
     notices: Annotated[
         tuple[EndingNotice, ...],
         Field(max_length=MAXIMUM_NOTICES),
-        Doc("are further facts about the result.", _HUB, {"x-kubernetes-list-type": "atomic"}),
+        Doc("are additional facts about the result.", _HUB, {"x-kubernetes-list-type": "atomic"}),
     ] = ()
     retry_round: Annotated[
         meta.Count | None, Doc("is the round in which a retry would continue, if the hub advises one.", _HUB)

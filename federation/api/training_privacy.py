@@ -84,8 +84,8 @@ def explain(reason: NoiseReason, clusters: Sequence[str]) -> str:
 class NoiseInterval(StatusModel):
     """The 95 % interval for the value that a metric of the clusters' evaluation has without noise."""
 
-    round: Annotated[meta.Count, Doc("is the round.", _HUB)]
-    metric: Annotated[meta.Word, Doc("is the metric's name.", _HUB)]
+    round: Annotated[meta.Count, Doc("is the round in which the metric was measured.", _HUB)]
+    metric: Annotated[meta.Word, Doc("is the name of the metric.", _HUB)]
     low: Annotated[_Number, Doc("is the lower limit, as a decimal number.", _HUB)]
     high: Annotated[_Number, Doc("is the upper limit, as a decimal number.", _HUB)]
 
@@ -93,11 +93,17 @@ class NoiseInterval(StatusModel):
 class TrainingPrivacyStatus(StatusModel):
     """The noise that the gates of private datasets have added, as they report it."""
 
-    noise: Annotated[NoiseSharing, Doc("is whether the clusters shared the last update's noise.", _HUB)]
-    reason: Annotated[NoiseReason, Doc("is the cause, for programs.", _HUB)]
-    message: Annotated[meta.Message, Doc("is the cause with its clusters and the next step.", _HUB)] = ""
+    noise: Annotated[
+        NoiseSharing, Doc("indicates whether the clusters shared the noise of the last update.", _HUB)
+    ]
+    reason: Annotated[NoiseReason, Doc("is a machine-readable reason for that.", _HUB)]
+    message: Annotated[
+        meta.Message, Doc("is a human-readable explanation that lists the clusters and the next step.", _HUB)
+    ] = ""
     intervals: Annotated[
         tuple[NoiseInterval, ...],
         Field(max_length=MAXIMUM_INTERVALS),
-        meta.keyed("are those of the last evaluation and of the stored model's.", _HUB, "round", "metric"),
+        meta.keyed(
+            "are the noise intervals of the last evaluation and of the stored model.", _HUB, "round", "metric"
+        ),
     ] = ()

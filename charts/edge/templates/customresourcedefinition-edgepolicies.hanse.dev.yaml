@@ -62,13 +62,13 @@ spec:
                 maxLength: 63
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
           spec:
-            description: spec has the owner's rules. May change at any time.
+            description: spec contains the owner's rules. Can be updated at any time.
             properties:
               publish:
-                description: 'publish specifies what the hub shows of these rules. Summary, the default: what may
-                  leave, and the kinds of conditions, without the trainings, apps, keys, images and hours that they
-                  name. Requirements: also the allowed images and packages, so that `hanse apply` can check them.
-                  No default. One of Summary, Requirements, Nothing. May change at any time.'
+                description: 'publish specifies what the hub shows of these rules. Summary shows what may leave
+                  and the kinds of conditions, but not the trainings, apps, keys, images and hours that they list.
+                  Requirements also shows the allowed images and packages, so that `hanse apply` can check them.
+                  Defaults to Summary. Possible values: Summary, Requirements, Nothing. Can be updated at any time.'
                 enum:
                 - Summary
                 - Requirements
@@ -76,29 +76,29 @@ spec:
                 type: string
                 nullable: true
               rules:
-                description: rules are the owner's rules. A training runs if one allows it and none denies it. No
-                  default. At most 64 items. May change at any time.
+                description: rules are the owner's rules. A training runs if one allows it and none denies it. Limited
+                  to 64 items. Can be updated at any time.
                 items:
                   properties:
                     name:
-                      description: name is the rule's name, which messages quote. Required. At most 63 characters.
-                        May change at any time.
+                      description: name is the name of the rule, which appears in status messages. Required. Limited
+                        to 63 characters. Can be updated at any time.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     effect:
-                      description: effect specifies whether a matching training is allowed or denied. Default "Allow".
-                        One of Allow, Deny. May change at any time.
+                      description: 'effect specifies whether a matching training is allowed or denied. Possible
+                        values: Allow, Deny. Defaults to "Allow". Can be updated at any time.'
                       enum:
                       - Allow
                       - Deny
                       type: string
                       nullable: true
                     serve:
-                      description: serve specifies whether the models of matching trainings may answer requests
-                        at this edge. Deny takes precedence over other rules. If unset, the rule allows no service.
-                        No default. One of Allow, Deny. May change at any time.
+                      description: 'serve specifies whether the models of matching trainings may be served at this
+                        edge. Deny takes precedence over other rules. If unset, the rule does not allow serving.
+                        Possible values: Allow, Deny. Can be updated at any time.'
                       enum:
                       - Allow
                       - Deny
@@ -107,12 +107,12 @@ spec:
                     serveTls:
                       description: serveTls makes model servers use mutual TLS (mTLS), so that callers need a client
                         certificate. If unset, they use HTTP. If several rules with it select a training, the first
-                        by the names of policy and rule applies. No default. May change at any time.
+                        by the names of policy and rule applies. Can be updated at any time.
                       properties:
                         secretName:
-                          description: secretName is a Secret in the agent's namespace with tls.crt, tls.key and
-                            ca.crt. Callers need a certificate that ca.crt has signed. The app's code can read the
-                            Secret. Required. At most 253 characters. May change at any time.
+                          description: secretName is the name of a Secret in the agent's namespace with tls.crt,
+                            tls.key and ca.crt. Callers need a certificate that is signed by ca.crt. The app's code
+                            can read the Secret. Required. Limited to 253 characters. Can be updated at any time.
                           maxLength: 253
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -127,27 +127,27 @@ spec:
                         rule: '!self.secretName.startsWith(''hanse-'')'
                       nullable: true
                     trainings:
-                      description: trainings are the trainings that match. Defaults to all trainings. No default.
-                        At most 64 items. May change at any time.
+                      description: trainings are the trainings that match. Defaults to all trainings. Limited to
+                        64 items. Can be updated at any time.
                       items:
                         properties:
                           hub:
-                            description: hub is a pattern of the hub's name; * matches any text. Default "*". At
-                              most 253 characters. May change at any time.
+                            description: hub is a pattern for the hub's name, in which * matches any string. Defaults
+                              to "*". Limited to 253 characters. Can be updated at any time.
                             maxLength: 253
                             minLength: 1
                             type: string
                             nullable: true
                           namespace:
-                            description: namespace is a pattern of the namespace; * matches any text. Default "*".
-                              At most 253 characters. May change at any time.
+                            description: namespace is a pattern for the training's namespace, in which * matches
+                              any string. Defaults to "*". Limited to 253 characters. Can be updated at any time.
                             maxLength: 253
                             minLength: 1
                             type: string
                             nullable: true
                           name:
-                            description: name is a pattern of the name; * matches any text. Default "*". At most
-                              253 characters. May change at any time.
+                            description: name is a pattern for the training's name, in which * matches any string.
+                              Defaults to "*". Limited to 253 characters. Can be updated at any time.
                             maxLength: 253
                             minLength: 1
                             type: string
@@ -158,9 +158,9 @@ spec:
                       x-kubernetes-list-type: atomic
                       nullable: true
                     creators:
-                      description: creators are patterns of the hub's users who created a training, as the hub says.
-                        Defaults to all users. A training without a recorded creator matches only a rule that denies.
-                        No default. At most 64 items. May change at any time.
+                      description: creators are patterns of the hub's users who created a training, which the edge
+                        cannot verify. Defaults to all users. A training without a recorded creator matches only
+                        a rule that denies. Limited to 64 items. Can be updated at any time.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -171,8 +171,8 @@ spec:
                       nullable: true
                     purposes:
                       description: purposes are patterns of a training's spec.purpose. Defaults to all purposes.
-                        A training without a purpose matches only a rule that denies. No default. At most 64 items.
-                        May change at any time.
+                        A training without a purpose matches only a rule that denies. Limited to 64 items. Can be
+                        updated at any time.
                       items:
                         maxLength: 253
                         minLength: 1
@@ -183,7 +183,7 @@ spec:
                       nullable: true
                     datasets:
                       description: datasets are the datasets that match, by spec.name. Defaults to all datasets.
-                        No default. At most 256 items. May change at any time.
+                        Limited to 256 items. Can be updated at any time.
                       items:
                         maxLength: 63
                         minLength: 1
@@ -194,12 +194,12 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     apps:
-                      description: apps specifies which apps match. Defaults to all apps. No default. May change
-                        at any time.
+                      description: apps specifies which apps match. Defaults to all apps. Can be updated at any
+                        time.
                       properties:
                         digests:
-                          description: digests are the digests of apps. If unset, every app matches. No default.
-                            At most 256 items. May change at any time.
+                          description: digests are the digests of apps. If unset, every app matches. Limited to
+                            256 items. Can be updated at any time.
                           items:
                             maxLength: 71
                             pattern: ^sha256:[0-9a-f]{64}$
@@ -212,7 +212,7 @@ spec:
                           description: signedBy are names of public keys in the ConfigMap hanse-signing-keys, whose
                             entries are called NAME or NAME.pub. One must have signed the app, and none rejected
                             it. A hub can withhold signatures and rejections, so deny an app by its digest. If unset,
-                            no signature is needed. No default. At most 32 items. May change at any time.
+                            no signature is needed. Limited to 32 items. Can be updated at any time.
                           items:
                             maxLength: 63
                             minLength: 1
@@ -228,10 +228,10 @@ spec:
                         rule: has(self.digests) || has(self.signedBy)
                       nullable: true
                     images:
-                      description: images are patterns of client images in which * matches any text, for example
-                        *@sha256:* for images named by digest. If unset, all images match, but in a rule with apps.digests
-                        or apps.signedBy only the edge's own client image. No default. At most 64 items. May change
-                        at any time.
+                      description: images are patterns of client images in which * matches any string, for example
+                        *@sha256:* for images pinned by digest. If unset, all images match, but in a rule with apps.digests
+                        or apps.signedBy only the edge's own client image. Limited to 64 items. Can be updated at
+                        any time.
                       items:
                         maxLength: 1024
                         minLength: 1
@@ -243,13 +243,13 @@ spec:
                     packages:
                       description: 'packages limits the packages and files that an app may bring. If unset, an app
                         may bring any, unless the rule has images or apps.signedBy and no apps.digests: then it
-                        may bring none. No default. May change at any time.'
+                        may bring none. Can be updated at any time.'
                       properties:
                         names:
-                          description: names are patterns of the allowed packages, in which * matches any text.
+                          description: names are patterns of the allowed packages, in which * matches any string.
                             Each package of the lock must match, also one that the image has. An empty list allows
-                            none. If unset, all packages are allowed. No default. At most 512 items. May change
-                            at any time.
+                            none. If unset, all packages are allowed. Limited to 512 items. Can be updated at any
+                            time.
                           items:
                             maxLength: 253
                             minLength: 1
@@ -259,8 +259,8 @@ spec:
                           x-kubernetes-list-type: set
                           nullable: true
                         maximumSize:
-                          description: maximumSize is how many bytes the wheels and files of an app may have; 0
-                            forbids them. No default. At most 31 characters. May change at any time.
+                          description: maximumSize is the maximum total size of an app's wheels and files, in bytes.
+                            A value of 0 forbids them. Limited to 31 characters. Can be updated at any time.
                           anyOf:
                           - type: integer
                           - type: string
@@ -271,8 +271,8 @@ spec:
                         fromHub:
                           description: fromHub are the hashes of the wheels that may come from the hub. All others
                             must be in the client's image or come from the edge's mirror. If unset, any wheel may
-                            come from the hub, but none if the rule has privacy.trainer. No default. At most 512
-                            items. May change at any time.
+                            come from the hub, but none if the rule has privacy.trainer. Limited to 512 items. Can
+                            be updated at any time.
                           items:
                             maxLength: 71
                             pattern: ^sha256:[0-9a-f]{64}$
@@ -288,12 +288,11 @@ spec:
                       nullable: true
                     runConfig:
                       description: runConfig fixes or limits the app's settings. If unset, the hub chooses them,
-                        also for an app that the rule trusts by digest or signature. No default. May change at any
-                        time.
+                        even for an app that the rule trusts by digest or signature. Can be updated at any time.
                       properties:
                         fixed:
-                          description: fixed are settings that a training must state with exactly these values.
-                            No default. At most 256 entries. May change at any time.
+                          description: fixed are settings that a training must set to exactly these values. Limited
+                            to 256 entries. Can be updated at any time.
                           additionalProperties:
                             maxItems: 0
                             maxLength: 4096
@@ -303,19 +302,19 @@ spec:
                           type: object
                           nullable: true
                         choices:
-                          description: choices are settings that a training must state with one of these texts.
-                            No default. At most 64 items. May change at any time.
+                          description: choices are settings that a training must set to one of these strings. Limited
+                            to 64 items. Can be updated at any time.
                           items:
                             properties:
                               name:
-                                description: name is the setting's key in the run config. Required. At most 253
-                                  characters. May change at any time.
+                                description: name is the setting's key in the run config. Required. Limited to 253
+                                  characters. Can be updated at any time.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
                               values:
-                                description: values are the allowed texts. Required. At most 64 items. May change
-                                  at any time.
+                                description: values are the allowed strings. Required. Limited to 64 items. Can
+                                  be updated at any time.
                                 items:
                                   maxLength: 4096
                                   type: string
@@ -334,26 +333,26 @@ spec:
                           x-kubernetes-list-type: map
                           nullable: true
                         ranges:
-                          description: ranges are settings that a training must state with a number in a range.
-                            No default. At most 64 items. May change at any time.
+                          description: ranges are settings that a training must set to a number within a range.
+                            Limited to 64 items. Can be updated at any time.
                           items:
                             properties:
                               name:
-                                description: name is the setting's key in the run config. Required. At most 253
-                                  characters. May change at any time.
+                                description: name is the setting's key in the run config. Required. Limited to 253
+                                  characters. Can be updated at any time.
                                 maxLength: 253
                                 minLength: 1
                                 type: string
                               minimum:
-                                description: minimum is the smallest allowed number. No default. At most 38 characters.
-                                  May change at any time.
+                                description: minimum is the smallest allowed number. Limited to 38 characters. Can
+                                  be updated at any time.
                                 maxLength: 38
                                 pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
                                 type: string
                                 nullable: true
                               maximum:
-                                description: maximum is the largest allowed number. No default. At most 38 characters.
-                                  May change at any time.
+                                description: maximum is the largest allowed number. Limited to 38 characters. Can
+                                  be updated at any time.
                                 maxLength: 38
                                 pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
                                 type: string
@@ -372,7 +371,7 @@ spec:
                           nullable: true
                         free:
                           description: free are patterns of the other settings that a training may set; * matches
-                            any text. No default. At most 256 items. May change at any time.
+                            any string. Limited to 256 items. Can be updated at any time.
                           items:
                             maxLength: 253
                             minLength: 1
@@ -385,7 +384,7 @@ spec:
                       nullable: true
                     strategies:
                       description: strategies are the strategies that match, by name. Defaults to all strategies,
-                        including an app's own ServerApp. No default. At most 64 items. May change at any time.
+                        including an app's own ServerApp. Limited to 64 items. Can be updated at any time.
                       items:
                         maxLength: 128
                         minLength: 1
@@ -395,16 +394,16 @@ spec:
                       x-kubernetes-list-type: set
                       nullable: true
                     privacy:
-                      description: privacy is the privacy that a training must promise. If unset, no promise is
-                        needed. No default. May change at any time.
+                      description: privacy specifies the privacy protections that a training must promise. If unset,
+                        none are required. Can be updated at any time.
                       properties:
                         differentialPrivacy:
                           description: differentialPrivacy is the differential privacy that a training must promise.
-                            No default. May change at any time.
+                            Can be updated at any time.
                           properties:
                             maximumEpsilon:
-                              description: maximumEpsilon is the largest accepted privacy budget; a training that
-                                promises none does not match. No default. At most 42 characters. May change at any
+                              description: maximumEpsilon is the largest privacy budget that is accepted. A training
+                                that promises none does not match. Limited to 42 characters. Can be updated at any
                                 time.
                               maxLength: 42
                               pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
@@ -416,19 +415,19 @@ spec:
                             rule: has(self.maximumEpsilon)
                           nullable: true
                         secureAggregation:
-                          description: secureAggregation refuses matching trainings without secure aggregation,
-                            even if another rule allows them. If unset, the gate believes the hub's list of the
-                            members of a sum. No default. May change at any time.
+                          description: secureAggregation refuses matching trainings that do not use secure aggregation,
+                            even if another rule allows them. If unset, the gate trusts the hub's list of the members
+                            of a sum. Can be updated at any time.
                           properties:
                             knownMembers:
-                              description: 'knownMembers is how many known gates, this one included, must be in
-                                each sum with its update. Each entry of the ConfigMap hanse-known-members has one
-                                key from `hanse gate key`; all owners should list the same. If a round asks n of
-                                them, (n + knownMembers) / 2, rounded down, must stay to its end. Set it to the
-                                number of all members: with fewer, the hub can subtract two rounds. Above 7, a round
-                                takes longer in large federations. Unless the rule has an egress policy (release),
-                                metrics leave only in the last round, with 4 decimals. Default 3. Range 3 to 100.
-                                May change at any time.'
+                              description: 'knownMembers is the number of known gates, including this one, that
+                                must be in each sum with its update. Each entry of the ConfigMap hanse-known-members
+                                has one key from `hanse gate key`; all owners should list the same. If a round asks
+                                n of them, (n + knownMembers) / 2, rounded down, must stay to its end. Set it to
+                                the number of all members: with fewer, the hub can subtract two rounds. Above 7,
+                                a round takes longer in large federations. Unless the rule has an egress policy
+                                (release), metrics leave only in the last round, with 4 decimals. Defaults to 3.
+                                Must be between 3 and 100. Can be updated at any time.'
                               maximum: 100
                               minimum: 3
                               type: integer
@@ -439,15 +438,15 @@ spec:
                         attestation:
                           description: 'attestation refuses matching trainings without spec.confidential, even if
                             another rule allows them. The gate verifies their aggregators against the ConfigMap
-                            hanse-aggregators: see `hanse gate evidence`. The ServerApp reads the updates, so name
-                            the apps too. No default. May change at any time.'
+                            hanse-aggregators: see `hanse gate evidence`. The ServerApp reads the updates, so list
+                            the allowed apps too. Can be updated at any time.'
                           properties:
                             knownMembers:
-                              description: knownMembers is how many gates of the ConfigMap hanse-known-members,
-                                this one included, must have an update among those that the ServerApp gets together.
-                                With fewer the training fails, as FedBuff and ServerApps of the older API do. Above
-                                1, the gate also refuses a restarted aggregator. Default 3. Range 1 to 100. May
-                                change at any time.
+                              description: knownMembers is the number of gates in the hanse-known-members ConfigMap,
+                                including this one, that must have an update among those that the ServerApp gets
+                                together. With fewer the training fails, as FedBuff and ServerApps of the older
+                                API do. Above 1, the gate also refuses a restarted aggregator. Defaults to 3. Must
+                                be between 1 and 100. Can be updated at any time.
                               maximum: 100
                               minimum: 1
                               type: integer
@@ -458,10 +457,10 @@ spec:
                         trainer:
                           description: 'trainer enables DP-SGD: the owner trusts the rule''s apps to clip each person''s
                             gradient. On a private dataset, such an app runs once, and the gate adds noise to its
-                            sum. Unlike usual DP-SGD, each round is one step on all persons. Other datasets are
-                            refused, and so are trainings under release.filters. The rule needs apps, and images
-                            without *. If unset, a private dataset uses sample-and-aggregate. No default. One of
-                            Reviewed. May change at any time.'
+                            sum. Unlike usual DP-SGD, each round is one step on everyone''s data. Other datasets
+                            are refused, and so are trainings under release.filters. The rule needs apps, and images
+                            without *. If unset, a private dataset uses sample-and-aggregate. Possible values: Reviewed.
+                            Can be updated at any time.'
                           enum:
                           - Reviewed
                           type: string
@@ -474,12 +473,12 @@ spec:
                           || has(self.trainer)
                       nullable: true
                     limits:
-                      description: limits are the most that a training may use. If unset, there is no limit. No
-                        default. May change at any time.
+                      description: limits specifies the maximum resources that a training may use. If unset, there
+                        is no limit. Can be updated at any time.
                       properties:
                         cpu:
-                          description: cpu is how much CPU a client may use at most, in cores. No default. At most
-                            31 characters. May change at any time.
+                          description: cpu is the maximum CPU that a client may use, in cores. Limited to 31 characters.
+                            Can be updated at any time.
                           anyOf:
                           - type: integer
                           - type: string
@@ -488,8 +487,8 @@ spec:
                           x-kubernetes-int-or-string: true
                           nullable: true
                         memory:
-                          description: memory is how much memory a client may use at most, in bytes. No default.
-                            At most 31 characters. May change at any time.
+                          description: memory is the maximum memory that a client may use, in bytes. Limited to
+                            31 characters. Can be updated at any time.
                           anyOf:
                           - type: integer
                           - type: string
@@ -498,25 +497,26 @@ spec:
                           x-kubernetes-int-or-string: true
                           nullable: true
                         gpus:
-                          description: gpus is how many GPUs a client may use at most. Every extended resource counts
-                            as one. No default. Range 0 to 1024. May change at any time.
+                          description: gpus is the maximum number of GPUs that a client may use. Every extended
+                            resource counts as one. Must be between 0 and 1024. Can be updated at any time.
                           maximum: 1024
                           minimum: 0
                           type: integer
                           format: int32
                           nullable: true
                         rounds:
-                          description: rounds is how many rounds a training may state at most. It does not limit
-                            what the app does. No default. Range 1 to 1000000. May change at any time.
+                          description: rounds is the maximum number of rounds that a training may declare. It does
+                            not limit what the app actually does. Must be between 1 and 1000000. Can be updated
+                            at any time.
                           maximum: 1000000
                           minimum: 1
                           type: integer
                           format: int32
                           nullable: true
                         egressBytesPerDay:
-                          description: egressBytesPerDay is how many bytes all trainings of the rule together may
-                            send in a day (UTC). If several rules allow a training, the lowest limit applies. No
-                            default. At most 31 characters. May change at any time.
+                          description: egressBytesPerDay is the maximum number of bytes that all trainings under
+                            this rule together may send per day (UTC). If several rules allow a training, the lowest
+                            limit applies. Limited to 31 characters. Can be updated at any time.
                           anyOf:
                           - type: integer
                           - type: string
@@ -525,17 +525,17 @@ spec:
                           x-kubernetes-int-or-string: true
                           nullable: true
                         minimumExamples:
-                          description: minimumExamples is how many examples a dataset must have at least. No default.
-                            Range 1 to 9007199254740992. May change at any time.
+                          description: minimumExamples is the minimum number of examples that a dataset must have.
+                            Must be between 1 and 9007199254740992. Can be updated at any time.
                           maximum: 9007199254740992
                           minimum: 1
                           type: integer
                           format: int64
                           nullable: true
                         replicas:
-                          description: replicas is how many pods each model service gets at most; one that asks
-                            for more gets this number. If several rules select its training, the lowest limit applies.
-                            No default. Range 1 to 1000. May change at any time.
+                          description: replicas is the maximum number of pods for each model service. A service
+                            that requests more gets this number. If several rules select its training, the lowest
+                            limit applies. Must be between 1 and 1000. Can be updated at any time.
                           maximum: 1000
                           minimum: 1
                           type: integer
@@ -544,8 +544,8 @@ spec:
                         idleSeconds:
                           description: idleSeconds requires a training to set spec.client.stopAfterIdleSeconds to
                             this value or less, and refuses one whose client cannot be stopped. It applies to every
-                            training that the rule selects, whichever rule allows it. No default. Range 1 to 86400.
-                            May change at any time.
+                            training that the rule selects, whichever rule allows it. Must be between 1 and 86400.
+                            Can be updated at any time.
                           maximum: 86400
                           minimum: 1
                           type: integer
@@ -559,24 +559,24 @@ spec:
                           || has(self.minimumExamples) || has(self.replicas) || has(self.idleSeconds)
                       nullable: true
                     queue:
-                      description: queue lets Kueue decide when clients run. Without Kueue they run at once, and
-                        the policy's status says QueueIgnored. An edge on a single machine refuses the training.
-                        If several rules with a queue allow a training, the first by the names of policy and rule
-                        applies. A change moves clients when they wait. With sample-and-aggregate, one Job holds
-                        the quota of all copies of the app with pods that are never scheduled. That does not work
-                        beside a LocalQueue named default. No default. May change at any time.
+                      description: queue lets Kueue decide when clients run. Without Kueue they run immediately,
+                        and the policy's status says QueueIgnored. A standalone edge refuses the training. If several
+                        rules with a queue allow a training, the first by the names of policy and rule applies.
+                        A change moves clients when they wait. With sample-and-aggregate, one Job holds the quota
+                        of all copies of the app with pods that are never scheduled. That does not work alongside
+                        a LocalQueue named default. Can be updated at any time.
                       properties:
                         name:
                           description: 'name is a LocalQueue in the agent''s namespace. Its ClusterQueue must cover
-                            all that clients request: cpu, memory and their GPUs. Required. At most 63 characters.
-                            May change at any time.'
+                            all that clients request: cpu, memory and their GPUs. Required. Limited to 63 characters.
+                            Can be updated at any time.'
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                           type: string
                         priorityClass:
                           description: priorityClass is a WorkloadPriorityClass. If unset, the priority of the pod
-                            applies. No default. At most 63 characters. May change at any time.
+                            applies. Limited to 63 characters. Can be updated at any time.
                           maxLength: 63
                           minLength: 1
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -587,13 +587,13 @@ spec:
                       type: object
                       nullable: true
                     release:
-                      description: 'release is the egress policy: what may leave the edge. If unset, everything
-                        that the app sends leaves. No default. May change at any time.'
+                      description: release is the egress policy, which specifies what may leave the edge. If unset,
+                        everything that the app sends leaves. Can be updated at any time.
                       properties:
                         arrays:
-                          description: arrays are the arrays that may leave in replies to train messages, by name;
-                            * matches any text. They keep the shape and type that the hub sent. The hub gets its
-                            other arrays back unchanged. No default. At most 256 items. May change at any time.
+                          description: arrays are the arrays that may leave in replies to train messages, by name,
+                            where * matches any string. They keep the shape and type that the hub sent. The hub
+                            gets its other arrays back unchanged. Limited to 256 items. Can be updated at any time.
                           items:
                             maxLength: 253
                             minLength: 1
@@ -603,9 +603,9 @@ spec:
                           x-kubernetes-list-type: set
                           nullable: true
                         maximumArrayBytes:
-                          description: maximumArrayBytes is how many bytes the values of these arrays may have in
-                            one reply. The hub chooses the shapes, so set it to the size of the model that you expect.
-                            Default "1Mi". At most 31 characters. May change at any time.
+                          description: maximumArrayBytes is the maximum size of these arrays' values in one reply,
+                            in bytes. Because the hub chooses the shapes, set it to the size of the model that you
+                            expect. Defaults to "1Mi". Limited to 31 characters. Can be updated at any time.
                           anyOf:
                           - type: integer
                           - type: string
@@ -614,27 +614,28 @@ spec:
                           x-kubernetes-int-or-string: true
                           nullable: true
                         maximumReplies:
-                          description: maximumReplies is how many messages of one training the app may answer; a
-                            round usually has two. Default 1000. Range 1 to 10000000. May change at any time.
+                          description: maximumReplies is the maximum number of messages that the app may reply to
+                            in one training. A round usually has two. Defaults to 1000. Must be between 1 and 10000000.
+                            Can be updated at any time.
                           maximum: 10000000
                           minimum: 1
                           type: integer
                           format: int32
                           nullable: true
                         repliesPerRound:
-                          description: 'repliesPerRound bounds a training that needs an approval: the app may answer
-                            this many messages for each round that the owner saw, and 10 more. Defaults to 2. No
-                            default. Range 1 to 10000. May change at any time.'
+                          description: repliesPerRound limits a training that requires approval to this many replies
+                            for each round that the owner reviewed, plus 10. Defaults to 2. Must be between 1 and
+                            10000. Can be updated at any time.
                           maximum: 10000
                           minimum: 1
                           type: integer
                           format: int32
                           nullable: true
                         metrics:
-                          description: 'metrics specifies when metrics leave. LastRound: in one train reply and
-                            one other reply per training, the first whose round has reached the number of rounds
-                            that the training states. Default "LastRound". One of EachRound, LastRound, Never. May
-                            change at any time.'
+                          description: 'metrics specifies when metrics may leave. With LastRound, they leave in
+                            one train reply and one other reply per training: the first ones whose round has reached
+                            the training''s declared number of rounds. Possible values: EachRound, LastRound, Never.
+                            Defaults to "LastRound". Can be updated at any time.'
                           enum:
                           - EachRound
                           - LastRound
@@ -642,9 +643,9 @@ spec:
                           type: string
                           nullable: true
                         metricNames:
-                          description: metricNames are the metrics that may leave, each as one number; lists never
-                            do. num-examples is always sent, and is the dataset's spec.declare.examples. Default
-                            ["accuracy", "loss"]. At most 64 items. May change at any time.
+                          description: metricNames are the metrics that may leave, each as one number. Lists never
+                            leave. num-examples is always sent, and is the dataset's spec.declare.examples. Defaults
+                            to ["accuracy", "loss"]. Limited to 64 items. Can be updated at any time.
                           items:
                             maxLength: 253
                             minLength: 1
@@ -655,7 +656,7 @@ spec:
                           nullable: true
                         metricDecimals:
                           description: metricDecimals is the number of decimal places to which metrics are rounded.
-                            Default 4. Range 0 to 15. May change at any time.
+                            Defaults to 4. Must be between 0 and 15. Can be updated at any time.
                           maximum: 15
                           minimum: 0
                           type: integer
@@ -663,85 +664,88 @@ spec:
                           nullable: true
                         metricRecord:
                           description: metricRecord is the name of the MetricRecord in replies, which the app cannot
-                            choose. Default "metrics". At most 253 characters. May change at any time.
+                            choose. Defaults to "metrics". Limited to 253 characters. Can be updated at any time.
                           maxLength: 253
                           minLength: 1
                           type: string
                           nullable: true
                         minimumExamples:
-                          description: minimumExamples is how many examples the dataset must declare for anything
-                            to leave. A reply for which the app reports fewer is stopped too. No default. Range
-                            1 to 9007199254740992. May change at any time.
+                          description: minimumExamples is the number of examples that the dataset must declare before
+                            anything can leave. A reply for which the app reports fewer is also blocked. Must be
+                            between 1 and 9007199254740992. Can be updated at any time.
                           maximum: 9007199254740992
                           minimum: 1
                           type: integer
                           format: int64
                           nullable: true
                         clipNorm:
-                          description: clipNorm is the largest L2 norm of the change of all arrays of floats; a
-                            larger change is scaled down. No default. At most 42 characters. May change at any time.
+                          description: clipNorm is the maximum L2 norm of the change to all float arrays together.
+                            A larger change is scaled down. Limited to 42 characters. Can be updated at any time.
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
                           nullable: true
                         integerClipNorm:
-                          description: integerClipNorm is the same limit for all arrays of integers and booleans,
-                            such as BatchNorm's counters of batches. If unset, they are clipped to clipNorm, separately
-                            from the floats. No default. At most 42 characters. May change at any time.
+                          description: integerClipNorm is the same limit for all integer and boolean arrays, such
+                            as BatchNorm's batch counters. If unset, they are clipped to clipNorm separately from
+                            the floats. Limited to 42 characters. Can be updated at any time.
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
                           nullable: true
                         epsilon:
-                          description: 'epsilon is the most that one training spends of a private dataset''s budget.
-                            Defaults to the whole budget. On such a dataset, clipNorm (default: 0.1) limits the
-                            change of each copy of the app (sample-and-aggregate) or of each person (DP-SGD). Other
-                            datasets are refused. No default. At most 42 characters. May change at any time.'
+                          description: epsilon is the maximum that one training may spend of a private dataset's
+                            budget. If it is set, other datasets are refused. On a private dataset, clipNorm (0.1
+                            if unset) limits the change of each copy of the app (sample-and-aggregate) or of each
+                            person (DP-SGD). Defaults to the whole budget. Limited to 42 characters. Can be updated
+                            at any time.
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
                           nullable: true
                         roundTo:
                           description: roundTo is the step to which the change of each array value is rounded, toward
-                            zero. No default. At most 42 characters. May change at any time.
+                            zero. Limited to 42 characters. Can be updated at any time.
                           maxLength: 42
                           pattern: ^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$
                           type: string
                           nullable: true
                         replyIntervalSeconds:
-                          description: 'replyIntervalSeconds is the time grid: a reply leaves a multiple of this
-                            time after its message arrived. 0 sends at once, so that the moment can carry data.
-                            Default 5. Range 0 to 86400. May change at any time.'
+                          description: 'replyIntervalSeconds is the time grid for replies: each leaves at a multiple
+                            of this many seconds after its message arrived. With 0, replies leave immediately, so
+                            their timing can carry data. Defaults to 5. Must be between 0 and 86400. Can be updated
+                            at any time.'
                           maximum: 86400
                           minimum: 0
                           type: integer
                           format: int32
                           nullable: true
                         replyDeadlineSeconds:
-                          description: replyDeadlineSeconds is how long the app may take for a message before it
-                            counts as failed. If it is shorter than replyIntervalSeconds by the time for filtering,
-                            all replies take equally long. Default 3600. Range 1 to 86400. May change at any time.
+                          description: replyDeadlineSeconds is the number of seconds that the app may take for a
+                            message before it counts as failed. If it is shorter than replyIntervalSeconds by at
+                            least the time needed for filtering, all replies take equally long. Defaults to 3600.
+                            Must be between 1 and 86400. Can be updated at any time.
                           maximum: 86400
                           minimum: 1
                           type: integer
                           format: int32
                           nullable: true
                         filters:
-                          description: filters are further filters, which run in this order before clipping and
-                            rounding. If one is missing or fails, nothing leaves. No default. At most 16 items.
-                            May change at any time.
+                          description: filters are additional filters, which run in this order before clipping and
+                            rounding. If one is missing or fails, nothing leaves. Limited to 16 items. Can be updated
+                            at any time.
                           items:
                             properties:
                               name:
                                 description: name is the name of an entry point in the group hanse.filters. Required.
-                                  At most 63 characters. May change at any time.
+                                  Limited to 63 characters. Can be updated at any time.
                                 maxLength: 63
                                 minLength: 1
                                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                                 type: string
                               settings:
-                                description: settings are passed to the filter. At most 32 entries. May change at
-                                  any time.
+                                description: settings are passed to the filter. Limited to 32 entries. Can be updated
+                                  at any time.
                                 additionalProperties:
                                   maxLength: 256
                                   type: string
@@ -758,10 +762,10 @@ spec:
                       type: object
                       nullable: true
                     appOutput:
-                      description: appOutput specifies whether the hub gets what a ClientApp prints and logs, also
-                        after a crash. Every rule that selects the training must say Allow. Nothing leaves under
-                        an egress policy (release), from a private dataset, or with spec.privacy or spec.confidential.
-                        Defaults to Deny. No default. One of Allow, Deny. May change at any time.
+                      description: 'appOutput specifies whether the hub receives what a ClientApp prints and logs,
+                        including after a crash. Every rule that selects the training must allow it. No output leaves
+                        under an egress policy (release), from a private dataset, or with spec.privacy or spec.confidential.
+                        Defaults to Deny. Possible values: Allow, Deny. Can be updated at any time.'
                       enum:
                       - Allow
                       - Deny
@@ -769,12 +773,13 @@ spec:
                       nullable: true
                     schedule:
                       description: schedule specifies when clients may run. If unset, they may run at any time.
-                        No default. May change at any time.
+                        Can be updated at any time.
                       properties:
                         windows:
-                          description: 'windows are when clients may run, each as days, times and zone: Mon-Fri
-                            20:00-06:00 Europe/Zurich; UTC without a zone, and an end before its start is on the
-                            next day. Required. At most 32 items. May change at any time.'
+                          description: windows are the times at which clients may run, each as days, hours and time
+                            zone, such as Mon-Fri 20:00-06:00 Europe/Zurich. The zone defaults to UTC, and an end
+                            that is before its start falls on the next day. Required. Limited to 32 items. Can be
+                            updated at any time.
                           items:
                             maxLength: 128
                             pattern: ^(Mon|Tue|Wed|Thu|Fri|Sat|Sun)(-(Mon|Tue|Wed|Thu|Fri|Sat|Sun))?(,(Mon|Tue|Wed|Thu|Fri|Sat|Sun)(-(Mon|Tue|Wed|Thu|Fri|Sat|Sun))?)*
@@ -789,8 +794,8 @@ spec:
                       type: object
                       nullable: true
                     approval:
-                      description: approval is whether a person must approve each training. Default "Automatic".
-                        One of Automatic, Manual. May change at any time.
+                      description: 'approval specifies whether the owner must approve each training. Possible values:
+                        Automatic, Manual. Defaults to "Automatic". Can be updated at any time.'
                       enum:
                       - Automatic
                       - Manual
@@ -830,18 +835,18 @@ spec:
             type: object
             default: {}
           status:
-            description: status is written by the edge agent. Set by the edge agent.
+            description: status is the most recently observed state of the policy. Populated by the edge agent.
             properties:
               observedGeneration:
-                description: observedGeneration is the metadata.generation that the status describes; -1 before
-                  the first. Set by the edge agent.
+                description: observedGeneration is the metadata.generation that this status describes, or -1 before
+                  the first one is processed. Populated by the edge agent.
                 maximum: 4611686018427387904
                 minimum: -1
                 type: integer
                 format: int64
               awaitingApproval:
                 description: awaitingApproval are the trainings that wait for the owner's approval, as NAMESPACE/NAME.
-                  At most 100 items. Set by the edge agent.
+                  Populated by the edge agent.
                 items:
                   maxLength: 317
                   type: string
@@ -849,79 +854,76 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               requests:
-                description: requests says what those trainings ask for. At most 30 items. Set by the edge agent.
+                description: requests describe what those trainings are requesting. Populated by the edge agent.
                 items:
                   properties:
                     terms:
-                      description: terms are what an approval would cover. Set by the edge agent.
+                      description: terms are what an approval would cover. Populated by the edge agent.
                       properties:
                         training:
-                          description: training is the training, as NAMESPACE/NAME. At most 400 characters. Set
-                            by the edge agent.
+                          description: training is the training, as NAMESPACE/NAME. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         use:
-                          description: use is what the hub asks for; a service uses the training's model. One of
-                            Training, Evaluation, Service. Set by the edge agent.
+                          description: 'use specifies what the hub is requesting. A service uses the training''s
+                            model. Possible values: Training, Evaluation, Service. Populated by the edge agent.'
                           enum:
                           - Training
                           - Evaluation
                           - Service
                           type: string
                         dataset:
-                          description: dataset is the dataset, by spec.name. At most 400 characters. Set by the
-                            edge agent.
+                          description: dataset is the dataset, by spec.name. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         appDigest:
-                          description: appDigest is the app's digest; empty for an app in an image. At most 400
-                            characters. Set by the edge agent.
+                          description: appDigest is the digest of the app. It is empty for an app that is installed
+                            in an image. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         clientApp:
-                          description: clientApp is module:attribute of an app in an image. At most 400 characters.
-                            Set by the edge agent.
+                          description: clientApp is the import path of an app that is installed in an image, as
+                            module:attribute. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         predictor:
-                          description: predictor is the function that a service calls in place of the app's own.
-                            At most 400 characters. Set by the edge agent.
+                          description: predictor is the function that a service calls instead of the app's own.
+                            Populated by the edge agent.
                           maxLength: 400
                           type: string
                         image:
-                          description: image is the client's image; empty for the edge's own. At most 400 characters.
-                            Set by the edge agent.
+                          description: image is the client's image. It is empty if the edge's own image is used.
+                            Populated by the edge agent.
                           maxLength: 400
                           type: string
                         runConfig:
-                          description: runConfig overrides the app's run config, as JSON. A longer text is cut and
-                            ends with its hash. At most 4000 characters. Set by the edge agent.
+                          description: runConfig overrides the app's run config, as JSON. A long value is truncated
+                            and ends with its hash. Populated by the edge agent.
                           maxLength: 4000
                           type: string
                         strategy:
-                          description: strategy is the strategy; empty for the app's own ServerApp. At most 400
-                            characters. Set by the edge agent.
+                          description: strategy is the name of the strategy. It is empty for the app's own ServerApp.
+                            Populated by the edge agent.
                           maxLength: 400
                           type: string
                         rounds:
-                          description: rounds is the number of rounds; 0 if it is not stated. Set by the edge agent.
+                          description: rounds is the number of rounds, or 0 if the training does not declare it.
+                            Populated by the edge agent.
                           maximum: 4611686018427387904
                           minimum: 0
                           type: integer
                           format: int64
                         privacy:
-                          description: privacy is the training's spec.privacy, as JSON. At most 400 characters.
-                            Set by the edge agent.
+                          description: privacy is the training's spec.privacy, as JSON. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         purpose:
-                          description: purpose is the training's spec.purpose. At most 400 characters. Set by the
-                            edge agent.
+                          description: purpose is the training's spec.purpose. Populated by the edge agent.
                           maxLength: 400
                           type: string
                         creator:
-                          description: creator is the hub's user who created it; empty if unknown. At most 400 characters.
-                            Set by the edge agent.
+                          description: creator is the user on the hub who created the training. It is empty if unknown.
+                            Populated by the edge agent.
                           maxLength: 400
                           type: string
                       required:
@@ -929,13 +931,12 @@ spec:
                       - dataset
                       type: object
                     rule:
-                      description: rule is the rule that asks for the approval. At most 400 characters. Set by the
-                        edge agent.
+                      description: rule is the rule that requires the approval. Populated by the edge agent.
                       maxLength: 400
                       type: string
                     warnings:
                       description: warnings mention an earlier rejection of the code, what would stop it despite
-                        an approval, and an approval that expires soon. At most 16 items. Set by the edge agent.
+                        an approval, and an approval that expires soon. Populated by the edge agent.
                       items:
                         maxLength: 400
                         type: string
@@ -943,8 +944,8 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     answer:
-                      description: answer says whether rows of persons can leave, and what the owner trusts. At
-                        most 16 items. Set by the edge agent.
+                      description: answer summarizes whether raw records can leave the edge, and what the owner
+                        has to trust. Populated by the edge agent.
                       items:
                         maxLength: 400
                         type: string
@@ -952,29 +953,29 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     mirror:
-                      description: mirror says whether wheels come only or first from the edge's mirror, if it has
-                        one. One of Only, First. Set by the edge agent.
+                      description: 'mirror indicates whether wheels come only or preferably from the edge''s mirror,
+                        if it has one. Possible values: Only, First. Populated by the edge agent.'
                       enum:
                       - Only
                       - First
                       type: string
                     installed:
-                      description: installed says what the edge has itself, if the app brings packages. Set by the
-                        edge agent.
+                      description: installed describes what is already installed at the edge, if the app brings
+                        packages. Populated by the edge agent.
                       properties:
                         image:
-                          description: image is the edge's own client image, on a cluster. At most 400 characters.
-                            Set by the edge agent.
+                          description: image is the edge's own client image, on a cluster. Populated by the edge
+                            agent.
                           maxLength: 400
                           type: string
                         python:
-                          description: python is the version of Python, on a machine. At most 400 characters. Set
-                            by the edge agent.
+                          description: python is the Python version, on a standalone edge. Populated by the edge
+                            agent.
                           maxLength: 400
                           type: string
                         packages:
                           description: packages are the machine's versions of the packages that the app brings,
-                            by name. At most 512 entries. Set by the edge agent.
+                            by name. Populated by the edge agent.
                           additionalProperties:
                             maxLength: 400
                             type: string
@@ -982,24 +983,24 @@ spec:
                           type: object
                       type: object
                     check:
-                      description: check has the limits from which a review of a template follows. Set by the edge
-                        agent.
+                      description: check contains the limits on which the review of a template is based. Populated
+                        by the edge agent.
                       properties:
                         columns:
-                          description: columns is the dataset's spec.columns. Set by the edge agent.
+                          description: columns is the dataset's spec.columns. Populated by the edge agent.
                           properties:
                             person:
-                              description: person is the column that has the same value in all rows of a person.
-                                It is also the default of privacy.recordKey. If unset, a repeating column such as
-                                patient_id counts, or else the training's person, or else each row. For images,
-                                any name means that each folder below that of a class is a person. No default. At
-                                most 100 characters. May change at any time; running clients are replaced.
+                              description: person is the column that identifies a person, and is also the default
+                                for privacy.recordKey. If unset, Hanse uses a repeating column such as patient_id,
+                                then the training's person column, and otherwise treats each row as a person. For
+                                images, any value means that each folder inside a class folder is a person. Limited
+                                to 100 characters. An update replaces the running clients.
                               maxLength: 100
                               minLength: 1
                               type: string
                             allow:
                               description: allow are the only columns that templates may use. Defaults to all columns.
-                                No default. At most 300 items. May change at any time; running clients are replaced.
+                                Limited to 300 items. An update replaces the running clients.
                               items:
                                 maxLength: 100
                                 minLength: 1
@@ -1008,8 +1009,8 @@ spec:
                               type: array
                               x-kubernetes-list-type: set
                             deny:
-                              description: deny are columns that templates may not use. No default. At most 300
-                                items. May change at any time; running clients are replaced.
+                              description: deny are columns that templates may not use. Limited to 300 items. An
+                                update replaces the running clients.
                               items:
                                 maxLength: 100
                                 minLength: 1
@@ -1019,25 +1020,25 @@ spec:
                               x-kubernetes-list-type: set
                           type: object
                         minimumPersons:
-                          description: minimumPersons is its limit of persons, if it sets one. At most 400 characters.
-                            Set by the edge agent.
+                          description: minimumPersons is the dataset's minimum number of people, if it sets one.
+                            Populated by the edge agent.
                           maxLength: 400
                           type: string
                         masked:
-                          description: masked is true if the rule demands secure aggregation among known members.
-                            Set by the edge agent.
+                          description: masked is true if the rule requires secure aggregation among known members.
+                            Populated by the edge agent.
                           type: boolean
                         private:
-                          description: private is true if the gate adds noise. Set by the edge agent.
+                          description: private is true if the gate adds noise. Populated by the edge agent.
                           type: boolean
                         filtered:
                           description: filtered is true if the gate lets only arrays and metrics leave, as with
-                            an egress policy or secure aggregation. Set by the edge agent.
+                            an egress policy or secure aggregation. Populated by the edge agent.
                           type: boolean
                       type: object
                     signatures:
-                      description: signatures are the signatures and reviews that the owner's keys confirm. At most
-                        16 items. Set by the edge agent.
+                      description: signatures are the signatures and reviews that the owner's keys confirm. Populated
+                        by the edge agent.
                       items:
                         maxLength: 400
                         type: string
@@ -1045,8 +1046,8 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     leaves:
-                      description: leaves says what could leave, and which budget that would spend. At most 16 items.
-                        Set by the edge agent.
+                      description: leaves describes what could leave the edge, and which budget that would spend.
+                        Populated by the edge agent.
                       items:
                         maxLength: 400
                         type: string
@@ -1054,17 +1055,17 @@ spec:
                       type: array
                       x-kubernetes-list-type: atomic
                     lacksKeys:
-                      description: lacksKeys is true if it can start only after the owner has stored the keys of
-                        other gates. Set by the edge agent.
+                      description: lacksKeys is true if the training can start only after the owner has stored the
+                        keys of other gates. Populated by the edge agent.
                       type: boolean
                     automaticRule:
-                      description: automaticRule is a rule that allows it at another time without an approval. At
-                        most 400 characters. Set by the edge agent.
+                      description: automaticRule is a rule that allows it at another time without an approval. Populated
+                        by the edge agent.
                       maxLength: 400
                       type: string
                     wholeRunConfig:
-                      description: wholeRunConfig is the whole text, if terms.runConfig is cut and the status has
-                        room. At most 32000 characters. Set by the edge agent.
+                      description: wholeRunConfig is the complete run config, if terms.runConfig is truncated and
+                        it fits into the status. Populated by the edge agent.
                       maxLength: 32000
                       type: string
                   required:
@@ -1075,71 +1076,76 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               audit:
-                description: audit is the end of the edge's audit log, read every 10 seconds. Set by the edge agent.
+                description: audit describes the end of the edge's audit log, which is read every 10 seconds. Populated
+                  by the edge agent.
                 properties:
                   sequence:
-                    description: sequence is the number of the last line. Set by the edge agent.
+                    description: sequence is the number of the last line in the audit log. Populated by the edge
+                      agent.
                     default: 0
                     maximum: 4611686018427387904
                     minimum: 0
                     type: integer
                     format: int64
                   head:
-                    description: head is the hash of this line. At most 71 characters. Set by the edge agent.
+                    description: head is the hash of that line. Populated by the edge agent.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   publicKey:
-                    description: publicKey verifies the lines, as PEM. At most 256 characters. Set by the edge agent.
+                    description: publicKey is the PEM-encoded key that verifies the lines. Populated by the edge
+                      agent.
                     default: ''
                     maxLength: 256
                     type: string
                   storage:
-                    description: storage says whether the log outlives the agent's pod, and why not. At most 32768
-                      characters. Set by the edge agent.
+                    description: storage reports whether the log outlives the agent's pod, and if not, why. Populated
+                      by the edge agent.
                     default: ''
                     maxLength: 32768
                     type: string
                 type: object
               gateKey:
-                description: gateKey is the fingerprint by which other owners know this gate. At most 71 characters.
-                  Set by the edge agent.
+                description: gateKey is the fingerprint by which other owners know this gate. Populated by the edge
+                  agent.
                 maxLength: 71
                 pattern: ^sha256:[0-9a-f]{64}$
                 type: string
               conditions:
-                description: conditions are the object's conditions, one of each type. At most 16 items. Set by
-                  the edge agent.
+                description: conditions are the object's conditions, one of each type. Populated by the edge agent.
                 items:
                   properties:
                     type:
-                      description: type is the condition's type, in CamelCase. At most 128 characters. Set by Hanse.
+                      description: type is the type of the condition, in CamelCase. Populated by Hanse.
                       maxLength: 128
                       minLength: 1
                       type: string
                     status:
-                      description: status is the condition's status. One of True, False, Unknown. Set by Hanse.
+                      description: 'status is the status of the condition. Possible values: True, False, Unknown.
+                        Populated by Hanse.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     reason:
-                      description: reason is why, as one CamelCase word. At most 128 characters. Set by Hanse.
+                      description: reason is a machine-readable CamelCase reason for the condition's status. Populated
+                        by Hanse.
                       maxLength: 128
                       minLength: 1
                       type: string
                     message:
-                      description: message is one sentence for people with the next step. At most 32768 characters.
-                        Set by Hanse.
+                      description: message is a human-readable explanation that includes the next step. Populated
+                        by Hanse.
                       maxLength: 32768
                       type: string
                     lastTransitionTime:
-                      description: lastTransitionTime is when status last changed. Set by Hanse.
+                      description: lastTransitionTime is the last time that the condition's status changed. Populated
+                        by Hanse.
                       format: date-time
                       type: string
                     observedGeneration:
-                      description: observedGeneration is the metadata.generation that the condition describes. Set
+                      description: observedGeneration is the metadata.generation that the condition describes. Populated
                         by Hanse.
                       maximum: 4611686018427387904
                       minimum: 0

@@ -53,7 +53,7 @@ spec:
     schema:
       openAPIV3Schema:
         type: object
-        description: ModelService answers requests with the model of a training, on the hub's cluster and at edges.
+        description: ModelService serves the model of a FederatedTraining, on the hub's cluster and at edges.
         required:
         - spec
         properties:
@@ -71,47 +71,47 @@ spec:
                 maxLength: 63
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
           spec:
-            description: spec describes the service. Required. May change at any time.
+            description: spec is the desired state of the service. Required. Can be updated at any time.
             properties:
               model:
-                description: model specifies which model answers. Required. May change at any time.
+                description: model specifies the model to serve. Required. Can be updated at any time.
                 properties:
                   training:
-                    description: training is the FederatedTraining, in the same namespace. Required. At most 63
-                      characters. May change at any time.
+                    description: training is the name of a FederatedTraining in the same namespace. Required. Limited
+                      to 63 characters. Can be updated at any time.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is a model of the training by the last part of its URL, such as 20. Defaults
-                      to the newest model of a completed training. Name an earlier version to return to it. A version
-                      that rollout rejects answers only while this field names it. No default. At most 19 characters.
-                      May change at any time.
+                    description: version pins one of the training's models by the last part of its URL, such as
+                      20. Set it to an earlier version to roll back. A version that rollout rejects is served only
+                      while this field pins it. Defaults to the newest model of a completed training. Limited to
+                      19 characters. Can be updated at any time.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   store:
-                    description: store is where the model is if its training was deleted, such as pvc://hanse-models;
-                      as spec.model.store of a training. Only the hub serves such a model. No default. At most 1024
-                      characters. May change at any time.
+                    description: store is the location of the model if its training has been deleted, such as pvc://hanse-models,
+                      in the format of a training's spec.model.store. Only the hub serves such a model. Limited
+                      to 1024 characters. Can be updated at any time.
                     maxLength: 1024
                     minLength: 6
                     pattern: ^[a-z][a-z0-9+.-]*://.+$
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage, for store. No default. At most 512
-                      characters. May change at any time.
+                    description: endpoint is the URL of the store's S3-compatible storage. Limited to 512 characters.
+                      Can be updated at any time.
                     maxLength: 512
                     pattern: ^https?://[^\s/?#@]+/?$
                     type: string
                   credentials:
-                    description: credentials is the Secret for store. No default. May change at any time.
+                    description: credentials references the Secret for the store. Can be updated at any time.
                     properties:
                       secretName:
-                        description: secretName is the Secret's name, in the same namespace. Required. At most 253
-                          characters. May change at any time.
+                        description: secretName is the name of a Secret in the same namespace. Required. Limited
+                          to 253 characters. Can be updated at any time.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -130,23 +130,24 @@ spec:
                   message: endpoint and credentials are for store
                   rule: has(self.store) || (!has(self.endpoint) && !has(self.credentials))
               hub:
-                description: hub specifies whether pods run on the hub's cluster. Default true. May change at any
-                  time.
+                description: hub specifies whether the model is served on the hub's cluster. Defaults to true. Can
+                  be updated at any time.
                 default: true
                 type: boolean
               clusters:
-                description: 'clusters selects edges that serve the model to their own users. They need the training''s
-                  dataset, and a rule of the owner''s EdgePolicy with `serve: Allow`. Each edge applies rollout
-                  to a newer model, with metrics of its own data. steps, tls and allowedNamespaces do not apply
-                  to edges. Without clusters, no edge serves. No default. May change at any time.'
+                description: 'clusters selects the edges that serve the model to their own users. Each needs the
+                  training''s dataset, and an EdgePolicy rule with `serve: Allow`. An edge applies rollout to a
+                  newer model using metrics from its own data. The steps, tls and allowedNamespaces fields do not
+                  apply to edges. If unset, no edge serves the model. Can be updated at any time.'
                 properties:
                   selector:
-                    description: selector selects clusters by the labels of their EdgeCluster; an empty one selects
-                      all. Each also has the label `hanse.dev/cluster` with its name. May change at any time.
+                    description: selector is a label selector over EdgeClusters. An empty selector matches all of
+                      them. Every cluster also has the `hanse.dev/cluster` label, whose value is its name. Can be
+                      updated at any time.
                     properties:
                       matchLabels:
-                        description: matchLabels are labels that must all match. No default. At most 64 entries.
-                          May change at any time.
+                        description: matchLabels is a map of labels that must all match. Limited to 64 entries.
+                          Can be updated at any time.
                         additionalProperties:
                           maxLength: 63
                           pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -154,20 +155,20 @@ spec:
                         maxProperties: 64
                         type: object
                       matchExpressions:
-                        description: matchExpressions are requirements that must all be met. No default. At most
-                          32 items. May change at any time.
+                        description: matchExpressions are requirements that must all be met. Limited to 32 items.
+                          Can be updated at any time.
                         items:
                           properties:
                             key:
-                              description: key is the label's key. Required. At most 317 characters. May change
-                                at any time.
+                              description: key is the label key that the requirement applies to. Required. Limited
+                                to 317 characters. Can be updated at any time.
                               maxLength: 317
                               minLength: 1
                               pattern: ^([a-z0-9]([-a-z0-9.]*[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?$
                               type: string
                             operator:
-                              description: operator is how the label is compared. Required. One of In, NotIn, Exists,
-                                DoesNotExist. May change at any time.
+                              description: 'operator is the key''s relationship to the values. Possible values:
+                                In, NotIn, Exists, DoesNotExist. Required. Can be updated at any time.'
                               enum:
                               - In
                               - NotIn
@@ -175,8 +176,8 @@ spec:
                               - DoesNotExist
                               type: string
                             values:
-                              description: values are the values to compare with. No default. At most 64 items.
-                                May change at any time.
+                              description: values are the values to compare with. Limited to 64 items. Can be updated
+                                at any time.
                               items:
                                 maxLength: 63
                                 pattern: ^([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?$
@@ -201,18 +202,19 @@ spec:
                 type: object
               rollout:
                 description: rollout specifies when a newer model replaces the older one. If unset, it always does.
-                  No default. May change at any time.
+                  Can be updated at any time.
                 properties:
                   metric:
-                    description: metric is the evaluation metric that is compared, as the app names it. Clusters
-                      measure it on their own data. Required. At most 128 characters. May change at any time.
+                    description: metric is the name of the app's evaluation metric by which models are compared.
+                      Clusters measure it on their own data. Required. Limited to 128 characters. Can be updated
+                      at any time.
                     maxLength: 128
                     minLength: 1
                     type: string
                   mode:
-                    description: mode specifies whether large or small values are better. If unset, the training's
-                      spec.model.keep decides if it names this metric, and otherwise the metric's name. No default.
-                      One of Max, Min. May change at any time.
+                    description: 'mode specifies whether larger or smaller values are better. If unset, it is taken
+                      from the training''s spec.model.keep if that uses the same metric, and is otherwise inferred
+                      from the metric''s name. Possible values: Max, Min. Can be updated at any time.'
                     enum:
                     - Max
                     - Min
@@ -220,7 +222,7 @@ spec:
                   maximumLoss:
                     description: 'maximumLoss is how much worse the newer model may be, as a decimal number. Each
                       model is compared only with the one before it, so such losses add up: 0.01 allows a loss of
-                      0.3 in 30 nights. Default "0". At most 42 characters. May change at any time.'
+                      0.3 in 30 nights. Defaults to "0". Limited to 42 characters. Can be updated at any time.'
                     default: '0'
                     maxLength: 42
                     pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
@@ -229,11 +231,12 @@ spec:
                 - metric
                 type: object
               replicas:
-                description: replicas configures the number of pods and their autoscaling. May change at any time.
+                description: replicas configures the number of pods and their autoscaling. Can be updated at any
+                  time.
                 properties:
                   minimum:
                     description: minimum is the minimum number of pods. With one, a failed node interrupts the service.
-                      Default 1. Range 1 to 1000. May change at any time.
+                      Defaults to 1. Must be between 1 and 1000. Can be updated at any time.
                     default: 1
                     maximum: 1000
                     minimum: 1
@@ -241,15 +244,15 @@ spec:
                     format: int32
                   maximum:
                     description: maximum is the maximum number of pods. Defaults to minimum, which disables autoscaling.
-                      No default. Range 1 to 1000. May change at any time.
+                      Must be between 1 and 1000. Can be updated at any time.
                     maximum: 1000
                     minimum: 1
                     type: integer
                     format: int32
                   cpuUtilization:
-                    description: cpuUtilization is the CPU use, in percent of resources.requests.cpu, above which
-                      pods are added. This needs metrics-server on the cluster. Default 70. Range 1 to 1000. May
-                      change at any time.
+                    description: cpuUtilization is the CPU utilization, as a percentage of resources.requests.cpu,
+                      above which pods are added. It requires metrics-server on the cluster. Defaults to 70. Must
+                      be between 1 and 1000. Can be updated at any time.
                     default: 70
                     maximum: 1000
                     minimum: 1
@@ -264,12 +267,12 @@ spec:
                   minimum: 1
                   cpuUtilization: 70
               resources:
-                description: resources are the resources of each pod. Defaults to small amounts. May change at any
-                  time.
+                description: resources are the compute resources of each pod. Defaults to small amounts. Can be
+                  updated at any time.
                 properties:
                   requests:
-                    description: requests are what the scheduler reserves, such as cpu and memory. No default. At
-                      most 32 entries. May change at any time; applies to processes that start afterwards.
+                    description: requests are the compute resources that the scheduler reserves, such as cpu and
+                      memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                     additionalProperties:
                       anyOf:
                       - type: integer
@@ -280,8 +283,8 @@ spec:
                     maxProperties: 32
                     type: object
                   limits:
-                    description: limits are the most that the process may use, such as cpu and memory. No default.
-                      At most 32 entries. May change at any time; applies to processes that start afterwards.
+                    description: limits are the maximum compute resources that the process may use, such as cpu
+                      and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                     additionalProperties:
                       anyOf:
                       - type: integer
@@ -294,42 +297,42 @@ spec:
                 type: object
                 default: {}
               image:
-                description: image is the container image, which has the app's packages. Defaults to the image of
-                  the training's aggregator. The hub administrator decides which images are allowed. No default.
-                  At most 1024 characters. May change at any time.
+                description: image is the container image, which must contain the app's packages. The hub administrator
+                  decides which images are allowed. Defaults to the image of the training's aggregator. Limited
+                  to 1024 characters. Can be updated at any time.
                 maxLength: 1024
                 minLength: 1
                 type: string
               predictor:
-                description: predictor is the app's function that answers, as module:function. Defaults to the function
-                  that the app names in its pyproject.toml. An app that is installed in the image needs it. No default.
-                  At most 256 characters. May change at any time.
+                description: predictor is the app's function that handles inference requests, as module:function.
+                  It is required for an app that is installed in the image. Defaults to the function that the app's
+                  pyproject.toml specifies. Limited to 256 characters. Can be updated at any time.
                 maxLength: 256
                 minLength: 3
                 pattern: ^[A-Za-z_][A-Za-z0-9_]*(\.[A-Za-z_][A-Za-z0-9_]*)*:[A-Za-z_][A-Za-z0-9_]*$
                 type: string
               steps:
-                description: steps are servers before and after the model, such as for feature extraction. May change
-                  at any time.
+                description: steps specifies servers that run before and after the model, for example to extract
+                  features. Can be updated at any time.
                 properties:
                   before:
-                    description: before gets the client's inputs. Its outputs are the model's inputs. No default.
-                      May change at any time.
+                    description: before receives the caller's inputs, and produces the model's inputs. Can be updated
+                      at any time.
                     properties:
                       image:
-                        description: image is the container image. It listens at port 8080 and has a model named
-                          `before` or `after`. The hub administrator decides which images are allowed. Required.
-                          At most 1024 characters. May change at any time.
+                        description: image is the container image, which must listen on port 8080 and serve a model
+                          named `before` or `after`. The hub administrator decides which images are allowed. Required.
+                          Limited to 1024 characters. Can be updated at any time.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       replicas:
-                        description: replicas configures the number of pods and their autoscaling. May change at
-                          any time.
+                        description: replicas configures the number of pods and their autoscaling. Can be updated
+                          at any time.
                         properties:
                           minimum:
                             description: minimum is the minimum number of pods. With one, a failed node interrupts
-                              the service. Default 1. Range 1 to 1000. May change at any time.
+                              the service. Defaults to 1. Must be between 1 and 1000. Can be updated at any time.
                             default: 1
                             maximum: 1000
                             minimum: 1
@@ -337,15 +340,15 @@ spec:
                             format: int32
                           maximum:
                             description: maximum is the maximum number of pods. Defaults to minimum, which disables
-                              autoscaling. No default. Range 1 to 1000. May change at any time.
+                              autoscaling. Must be between 1 and 1000. Can be updated at any time.
                             maximum: 1000
                             minimum: 1
                             type: integer
                             format: int32
                           cpuUtilization:
-                            description: cpuUtilization is the CPU use, in percent of resources.requests.cpu, above
-                              which pods are added. This needs metrics-server on the cluster. Default 70. Range
-                              1 to 1000. May change at any time.
+                            description: cpuUtilization is the CPU utilization, as a percentage of resources.requests.cpu,
+                              above which pods are added. It requires metrics-server on the cluster. Defaults to
+                              70. Must be between 1 and 1000. Can be updated at any time.
                             default: 70
                             maximum: 1000
                             minimum: 1
@@ -360,12 +363,12 @@ spec:
                           minimum: 1
                           cpuUtilization: 70
                       resources:
-                        description: resources are the resources of each pod. Defaults to small amounts. May change
-                          at any time.
+                        description: resources are the compute resources of each pod. Defaults to small amounts.
+                          Can be updated at any time.
                         properties:
                           requests:
-                            description: requests are what the scheduler reserves, such as cpu and memory. No default.
-                              At most 32 entries. May change at any time; applies to processes that start afterwards.
+                            description: requests are the compute resources that the scheduler reserves, such as
+                              cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                             additionalProperties:
                               anyOf:
                               - type: integer
@@ -376,9 +379,8 @@ spec:
                             maxProperties: 32
                             type: object
                           limits:
-                            description: limits are the most that the process may use, such as cpu and memory. No
-                              default. At most 32 entries. May change at any time; applies to processes that start
-                              afterwards.
+                            description: limits are the maximum compute resources that the process may use, such
+                              as cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                             additionalProperties:
                               anyOf:
                               - type: integer
@@ -394,23 +396,23 @@ spec:
                     - image
                     type: object
                   after:
-                    description: after gets the model's outputs. Its outputs are the client's answer. No default.
-                      May change at any time.
+                    description: after receives the model's outputs, and produces the response to the caller. Can
+                      be updated at any time.
                     properties:
                       image:
-                        description: image is the container image. It listens at port 8080 and has a model named
-                          `before` or `after`. The hub administrator decides which images are allowed. Required.
-                          At most 1024 characters. May change at any time.
+                        description: image is the container image, which must listen on port 8080 and serve a model
+                          named `before` or `after`. The hub administrator decides which images are allowed. Required.
+                          Limited to 1024 characters. Can be updated at any time.
                         maxLength: 1024
                         minLength: 1
                         type: string
                       replicas:
-                        description: replicas configures the number of pods and their autoscaling. May change at
-                          any time.
+                        description: replicas configures the number of pods and their autoscaling. Can be updated
+                          at any time.
                         properties:
                           minimum:
                             description: minimum is the minimum number of pods. With one, a failed node interrupts
-                              the service. Default 1. Range 1 to 1000. May change at any time.
+                              the service. Defaults to 1. Must be between 1 and 1000. Can be updated at any time.
                             default: 1
                             maximum: 1000
                             minimum: 1
@@ -418,15 +420,15 @@ spec:
                             format: int32
                           maximum:
                             description: maximum is the maximum number of pods. Defaults to minimum, which disables
-                              autoscaling. No default. Range 1 to 1000. May change at any time.
+                              autoscaling. Must be between 1 and 1000. Can be updated at any time.
                             maximum: 1000
                             minimum: 1
                             type: integer
                             format: int32
                           cpuUtilization:
-                            description: cpuUtilization is the CPU use, in percent of resources.requests.cpu, above
-                              which pods are added. This needs metrics-server on the cluster. Default 70. Range
-                              1 to 1000. May change at any time.
+                            description: cpuUtilization is the CPU utilization, as a percentage of resources.requests.cpu,
+                              above which pods are added. It requires metrics-server on the cluster. Defaults to
+                              70. Must be between 1 and 1000. Can be updated at any time.
                             default: 70
                             maximum: 1000
                             minimum: 1
@@ -441,12 +443,12 @@ spec:
                           minimum: 1
                           cpuUtilization: 70
                       resources:
-                        description: resources are the resources of each pod. Defaults to small amounts. May change
-                          at any time.
+                        description: resources are the compute resources of each pod. Defaults to small amounts.
+                          Can be updated at any time.
                         properties:
                           requests:
-                            description: requests are what the scheduler reserves, such as cpu and memory. No default.
-                              At most 32 entries. May change at any time; applies to processes that start afterwards.
+                            description: requests are the compute resources that the scheduler reserves, such as
+                              cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                             additionalProperties:
                               anyOf:
                               - type: integer
@@ -457,9 +459,8 @@ spec:
                             maxProperties: 32
                             type: object
                           limits:
-                            description: limits are the most that the process may use, such as cpu and memory. No
-                              default. At most 32 entries. May change at any time; applies to processes that start
-                              afterwards.
+                            description: limits are the maximum compute resources that the process may use, such
+                              as cpu and memory. Limited to 32 entries. Updates apply to processes that start afterwards.
                             additionalProperties:
                               anyOf:
                               - type: integer
@@ -478,12 +479,12 @@ spec:
                 default: {}
               tls:
                 description: tls makes the pods use mutual TLS (mTLS), so that callers need a client certificate.
-                  If unset, they use HTTP. No default. May change at any time.
+                  If unset, they use HTTP. Can be updated at any time.
                 properties:
                   secretName:
-                    description: secretName is a Secret with tls.crt, tls.key and ca.crt, as cert-manager makes
-                      them. Clients need a certificate that ca.crt has signed. Required. At most 253 characters.
-                      May change at any time.
+                    description: secretName is the name of a Secret with tls.crt, tls.key and ca.crt, such as cert-manager
+                      creates. Callers need a certificate that is signed by ca.crt. Required. Limited to 253 characters.
+                      Can be updated at any time.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -492,8 +493,8 @@ spec:
                 - secretName
                 type: object
               allowedNamespaces:
-                description: allowedNamespaces are further namespaces whose pods may send requests, such as that
-                  of Prometheus or of an ingress controller; * means all. No default. At most 64 items. May change
+                description: allowedNamespaces are additional namespaces whose pods may send requests, such as those
+                  of Prometheus or an ingress controller. Use * to allow all. Limited to 64 items. Can be updated
                   at any time.
                 items:
                   maxLength: 63
@@ -511,48 +512,50 @@ spec:
               message: without pods at the hub, clusters must be set
               rule: self.hub || has(self.clusters)
           status:
-            description: status is written by the hub. Set by the hub.
+            description: status is the most recently observed state of the service. Populated by the hub.
             properties:
               observedGeneration:
-                description: observedGeneration is the metadata.generation that the status describes; -1 before
-                  the first. Set by the hub.
+                description: observedGeneration is the metadata.generation that this status describes, or -1 before
+                  the first one is processed. Populated by the hub.
                 maximum: 4611686018427387904
                 minimum: -1
                 type: integer
                 format: int64
               conditions:
-                description: conditions are the object's conditions, one of each type. At most 16 items. Set by
-                  the hub.
+                description: conditions are the object's conditions, one of each type. Populated by the hub.
                 items:
                   properties:
                     type:
-                      description: type is the condition's type, in CamelCase. At most 128 characters. Set by Hanse.
+                      description: type is the type of the condition, in CamelCase. Populated by Hanse.
                       maxLength: 128
                       minLength: 1
                       type: string
                     status:
-                      description: status is the condition's status. One of True, False, Unknown. Set by Hanse.
+                      description: 'status is the status of the condition. Possible values: True, False, Unknown.
+                        Populated by Hanse.'
                       enum:
                       - 'True'
                       - 'False'
                       - Unknown
                       type: string
                     reason:
-                      description: reason is why, as one CamelCase word. At most 128 characters. Set by Hanse.
+                      description: reason is a machine-readable CamelCase reason for the condition's status. Populated
+                        by Hanse.
                       maxLength: 128
                       minLength: 1
                       type: string
                     message:
-                      description: message is one sentence for people with the next step. At most 32768 characters.
-                        Set by Hanse.
+                      description: message is a human-readable explanation that includes the next step. Populated
+                        by Hanse.
                       maxLength: 32768
                       type: string
                     lastTransitionTime:
-                      description: lastTransitionTime is when status last changed. Set by Hanse.
+                      description: lastTransitionTime is the last time that the condition's status changed. Populated
+                        by Hanse.
                       format: date-time
                       type: string
                     observedGeneration:
-                      description: observedGeneration is the metadata.generation that the condition describes. Set
+                      description: observedGeneration is the metadata.generation that the condition describes. Populated
                         by Hanse.
                       maximum: 4611686018427387904
                       minimum: 0
@@ -570,68 +573,64 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               model:
-                description: model is the model that the pods have or get. Set by the hub.
+                description: model is the model that the pods are serving or loading. Populated by the hub.
                 properties:
                   training:
-                    description: training is the training that made it. At most 63 characters. Set by the hub.
+                    description: training is the training that produced the model. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is its version. At most 19 characters. Set by the hub.
+                    description: version is the version of the model. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   uri:
-                    description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                    description: uri is the location of the stored model. Populated by the hub.
                     maxLength: 2048
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by the
-                      hub.
+                    description: endpoint is the URL of S3-compatible storage. Populated by the hub.
                     maxLength: 512
                     type: string
                   secretName:
-                    description: secretName is the Secret with the credentials of the store. At most 253 characters.
-                      Set by the hub.
+                    description: secretName is the name of the Secret with the store's credentials. Populated by
+                      the hub.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   image:
-                    description: image is the image of its training's aggregator. At most 1024 characters. Set by
-                      the hub.
+                    description: image is the image of the training's aggregator. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   clientImage:
-                    description: clientImage is the image of its training's clients. At most 1024 characters. Set
-                      by the hub.
+                    description: clientImage is the image of the training's clients. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
+                    description: dataset is the dataset of the training. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   appDigest:
-                    description: appDigest is the SHA-256 of its training's packed app. At most 71 characters. Set
-                      by the hub.
+                    description: appDigest is the SHA-256 of the training's packed app. Populated by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
-                      At most 256 characters. Set by the hub.
+                    description: packageClaim is the PVC with the app's wheels and files, if it has any. Populated
+                      by the hub.
                     maxLength: 256
                     type: string
                   metrics:
-                    description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
-                      Set by the hub.
+                    description: metrics are the model's evaluation metrics by name, as decimal numbers. Populated
+                      by the hub.
                     additionalProperties:
                       maxLength: 32
                       type: string
@@ -643,15 +642,15 @@ spec:
                 - uri
                 type: object
               hubVersion:
-                description: hubVersion is the version of the hub's ready pods; absent without any. At most 19 characters.
-                  Set by the hub.
+                description: hubVersion is the version of the hub's ready pods. It is absent if none is ready. Populated
+                  by the hub.
                 maxLength: 19
                 minLength: 1
                 pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                 type: string
               hubModels:
-                description: hubModels are the models that the hub's pods use or start, as TRAINING.VERSION. At
-                  most 32 items. Set by the hub.
+                description: hubModels are the models that the hub's pods are serving or loading, as TRAINING.VERSION.
+                  Populated by the hub.
                 items:
                   maxLength: 83
                   type: string
@@ -660,68 +659,64 @@ spec:
                 x-kubernetes-list-type: atomic
               beforePin:
                 description: beforePin is the model from which rollout continues when spec.model.version is removed.
-                  Set by the hub.
+                  Populated by the hub.
                 properties:
                   training:
-                    description: training is the training that made it. At most 63 characters. Set by the hub.
+                    description: training is the training that produced the model. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is its version. At most 19 characters. Set by the hub.
+                    description: version is the version of the model. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   uri:
-                    description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                    description: uri is the location of the stored model. Populated by the hub.
                     maxLength: 2048
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by the
-                      hub.
+                    description: endpoint is the URL of S3-compatible storage. Populated by the hub.
                     maxLength: 512
                     type: string
                   secretName:
-                    description: secretName is the Secret with the credentials of the store. At most 253 characters.
-                      Set by the hub.
+                    description: secretName is the name of the Secret with the store's credentials. Populated by
+                      the hub.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   image:
-                    description: image is the image of its training's aggregator. At most 1024 characters. Set by
-                      the hub.
+                    description: image is the image of the training's aggregator. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   clientImage:
-                    description: clientImage is the image of its training's clients. At most 1024 characters. Set
-                      by the hub.
+                    description: clientImage is the image of the training's clients. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
+                    description: dataset is the dataset of the training. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   appDigest:
-                    description: appDigest is the SHA-256 of its training's packed app. At most 71 characters. Set
-                      by the hub.
+                    description: appDigest is the SHA-256 of the training's packed app. Populated by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
-                      At most 256 characters. Set by the hub.
+                    description: packageClaim is the PVC with the app's wheels and files, if it has any. Populated
+                      by the hub.
                     maxLength: 256
                     type: string
                   metrics:
-                    description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
-                      Set by the hub.
+                    description: metrics are the model's evaluation metrics by name, as decimal numbers. Populated
+                      by the hub.
                     additionalProperties:
                       maxLength: 32
                       type: string
@@ -733,81 +728,76 @@ spec:
                 - uri
                 type: object
               url:
-                description: url is the address of the service within the cluster. At most 2048 characters. Set
-                  by the hub.
+                description: url is the address of the service within the cluster. Populated by the hub.
                 maxLength: 2048
                 type: string
               replicas:
-                description: replicas is how many pods answer requests on the hub's cluster. Range 0 to 2147483647.
-                  Set by the hub.
+                description: replicas is the number of pods that are serving on the hub's cluster. Populated by
+                  the hub.
                 maximum: 2147483647
                 minimum: 0
                 type: integer
                 format: int32
               offered:
-                description: offered is the model that edges are asked to serve once they have caught up. Set by
-                  the hub.
+                description: offered is the model that edges are asked to serve once they have caught up. Populated
+                  by the hub.
                 properties:
                   training:
-                    description: training is the training that made it. At most 63 characters. Set by the hub.
+                    description: training is the training that produced the model. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is its version. At most 19 characters. Set by the hub.
+                    description: version is the version of the model. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   uri:
-                    description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                    description: uri is the location of the stored model. Populated by the hub.
                     maxLength: 2048
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by the
-                      hub.
+                    description: endpoint is the URL of S3-compatible storage. Populated by the hub.
                     maxLength: 512
                     type: string
                   secretName:
-                    description: secretName is the Secret with the credentials of the store. At most 253 characters.
-                      Set by the hub.
+                    description: secretName is the name of the Secret with the store's credentials. Populated by
+                      the hub.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   image:
-                    description: image is the image of its training's aggregator. At most 1024 characters. Set by
-                      the hub.
+                    description: image is the image of the training's aggregator. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   clientImage:
-                    description: clientImage is the image of its training's clients. At most 1024 characters. Set
-                      by the hub.
+                    description: clientImage is the image of the training's clients. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
+                    description: dataset is the dataset of the training. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   appDigest:
-                    description: appDigest is the SHA-256 of its training's packed app. At most 71 characters. Set
-                      by the hub.
+                    description: appDigest is the SHA-256 of the training's packed app. Populated by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
-                      At most 256 characters. Set by the hub.
+                    description: packageClaim is the PVC with the app's wheels and files, if it has any. Populated
+                      by the hub.
                     maxLength: 256
                     type: string
                   metrics:
-                    description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
-                      Set by the hub.
+                    description: metrics are the model's evaluation metrics by name, as decimal numbers. Populated
+                      by the hub.
                     additionalProperties:
                       maxLength: 32
                       type: string
@@ -820,69 +810,65 @@ spec:
                 type: object
               trial:
                 description: trial is a newer model that has failed the hub's comparison of stored metrics. Edges
-                  compare it on their current data, and it is served only if the federation accepts it. Set by the
-                  hub.
+                  compare it on their current data, and it is served only if the federation accepts it. Populated
+                  by the hub.
                 properties:
                   training:
-                    description: training is the training that made it. At most 63 characters. Set by the hub.
+                    description: training is the training that produced the model. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is its version. At most 19 characters. Set by the hub.
+                    description: version is the version of the model. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   uri:
-                    description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                    description: uri is the location of the stored model. Populated by the hub.
                     maxLength: 2048
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by the
-                      hub.
+                    description: endpoint is the URL of S3-compatible storage. Populated by the hub.
                     maxLength: 512
                     type: string
                   secretName:
-                    description: secretName is the Secret with the credentials of the store. At most 253 characters.
-                      Set by the hub.
+                    description: secretName is the name of the Secret with the store's credentials. Populated by
+                      the hub.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   image:
-                    description: image is the image of its training's aggregator. At most 1024 characters. Set by
-                      the hub.
+                    description: image is the image of the training's aggregator. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   clientImage:
-                    description: clientImage is the image of its training's clients. At most 1024 characters. Set
-                      by the hub.
+                    description: clientImage is the image of the training's clients. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
+                    description: dataset is the dataset of the training. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   appDigest:
-                    description: appDigest is the SHA-256 of its training's packed app. At most 71 characters. Set
-                      by the hub.
+                    description: appDigest is the SHA-256 of the training's packed app. Populated by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
-                      At most 256 characters. Set by the hub.
+                    description: packageClaim is the PVC with the app's wheels and files, if it has any. Populated
+                      by the hub.
                     maxLength: 256
                     type: string
                   metrics:
-                    description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
-                      Set by the hub.
+                    description: metrics are the model's evaluation metrics by name, as decimal numbers. Populated
+                      by the hub.
                     additionalProperties:
                       maxLength: 32
                       type: string
@@ -896,68 +882,64 @@ spec:
               accepted:
                 description: accepted is the last model that has won the edges' vote and was served by a pod, or
                   that has passed rollout at the hub if no edge has had a model. With rollout, the hub's pods serve
-                  it, and a new edge and a re-created service begin with it. Set by the hub.
+                  it, and a new edge and a re-created service begin with it. Populated by the hub.
                 properties:
                   training:
-                    description: training is the training that made it. At most 63 characters. Set by the hub.
+                    description: training is the training that produced the model. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   version:
-                    description: version is its version. At most 19 characters. Set by the hub.
+                    description: version is the version of the model. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                     type: string
                   uri:
-                    description: uri is where it is stored. At most 2048 characters. Set by the hub.
+                    description: uri is the location of the stored model. Populated by the hub.
                     maxLength: 2048
                     type: string
                   endpoint:
-                    description: endpoint is the URL of S3-compatible storage. At most 512 characters. Set by the
-                      hub.
+                    description: endpoint is the URL of S3-compatible storage. Populated by the hub.
                     maxLength: 512
                     type: string
                   secretName:
-                    description: secretName is the Secret with the credentials of the store. At most 253 characters.
-                      Set by the hub.
+                    description: secretName is the name of the Secret with the store's credentials. Populated by
+                      the hub.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                     type: string
                   image:
-                    description: image is the image of its training's aggregator. At most 1024 characters. Set by
-                      the hub.
+                    description: image is the image of the training's aggregator. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   clientImage:
-                    description: clientImage is the image of its training's clients. At most 1024 characters. Set
-                      by the hub.
+                    description: clientImage is the image of the training's clients. Populated by the hub.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   dataset:
-                    description: dataset is its training's dataset. At most 63 characters. Set by the hub.
+                    description: dataset is the dataset of the training. Populated by the hub.
                     maxLength: 63
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   appDigest:
-                    description: appDigest is the SHA-256 of its training's packed app. At most 71 characters. Set
-                      by the hub.
+                    description: appDigest is the SHA-256 of the training's packed app. Populated by the hub.
                     maxLength: 71
                     pattern: ^sha256:[0-9a-f]{64}$
                     type: string
                   packageClaim:
-                    description: packageClaim is the PVC with its app's wheels and files, if the app brings any.
-                      At most 256 characters. Set by the hub.
+                    description: packageClaim is the PVC with the app's wheels and files, if it has any. Populated
+                      by the hub.
                     maxLength: 256
                     type: string
                   metrics:
-                    description: metrics are its evaluation metrics by name, as decimal numbers. At most 64 entries.
-                      Set by the hub.
+                    description: metrics are the model's evaluation metrics by name, as decimal numbers. Populated
+                      by the hub.
                     additionalProperties:
                       maxLength: 32
                       type: string
@@ -969,17 +951,17 @@ spec:
                 - uri
                 type: object
               skipped:
-                description: skipped counts the newer versions that rollout has not accepted; absent without any.
-                  Set by the hub.
+                description: skipped counts the newer versions that rollout has not accepted. It is absent if there
+                  are none. Populated by the hub.
                 properties:
                   count:
-                    description: count is their number. Range 0 to 2147483647. Set by the hub.
+                    description: count is the number of skipped versions. Populated by the hub.
                     maximum: 2147483647
                     minimum: 0
                     type: integer
                     format: int32
                   newest:
-                    description: newest is the last of them. At most 19 characters. Set by the hub.
+                    description: newest is the most recent skipped version. Populated by the hub.
                     maxLength: 19
                     minLength: 1
                     pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
@@ -989,23 +971,24 @@ spec:
                 - newest
                 type: object
               versions:
-                description: versions is the version of ready pods, or each version with its places if they differ.
-                  At most 256 characters. Set by the hub.
+                description: versions is the version of the ready pods. If they differ, it lists each version with
+                  its clusters. Populated by the hub.
                 maxLength: 256
                 type: string
               clusters:
-                description: clusters are the selected edges. At most 1000 items. Set by the hub.
+                description: clusters reports the state of each selected edge. Populated by the hub.
                 items:
                   properties:
                     name:
-                      description: name is the EdgeCluster's name. At most 63 characters. Set by the hub.
+                      description: name is the name of the EdgeCluster. Populated by the hub.
                       maxLength: 63
                       minLength: 1
                       pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     state:
-                      description: state is the state of the service there. One of Serving, KeptOlderVersion, Starting,
-                        WaitingForModel, Refused, Failed, NotConnected, NotSupported. Set by the hub.
+                      description: 'state is the state of the service at this edge. Possible values: Serving, KeptOlderVersion,
+                        Starting, WaitingForModel, Refused, Failed, NotConnected, NotSupported. Populated by the
+                        hub.'
                       enum:
                       - Serving
                       - KeptOlderVersion
@@ -1017,32 +1000,32 @@ spec:
                       - NotSupported
                       type: string
                     version:
-                      description: version is the version of its ready pods, as last reported; absent without any.
-                        At most 19 characters. Set by the hub.
+                      description: version is the last reported version of the edge's ready pods. It is absent if
+                        none is ready. Populated by the hub.
                       maxLength: 19
                       minLength: 1
                       pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                       type: string
                     lastVersion:
-                      description: lastVersion is the version that answered last, while none does. At most 19 characters.
-                        Set by the hub.
+                      description: lastVersion is the version that was served last. It is set only while none is
+                        being served. Populated by the hub.
                       maxLength: 19
                       minLength: 1
                       pattern: ^[0-9]{1,9}(-[0-9]{1,9})?$
                       type: string
                     baseline:
-                      description: baseline is the last model that has passed rollout there, as TRAINING.VERSION.
-                        At most 83 characters. Set by the hub.
+                      description: baseline is the last model that passed rollout at this edge, as TRAINING.VERSION.
+                        Populated by the hub.
                       maxLength: 83
                       type: string
                     rejected:
-                      description: rejected is the offered model, if it has not passed rollout there. At most 83
-                        characters. Set by the hub.
+                      description: rejected is the offered model, if it did not pass rollout at this edge. Populated
+                        by the hub.
                       maxLength: 83
                       type: string
                     verdicts:
                       description: verdicts are the edge's votes on the offered model and on the trial, by TRAINING.VERSION.
-                        A model that has become its baseline is omitted. At most 2 entries. Set by the hub.
+                        A model that has become its baseline is omitted. Populated by the hub.
                       additionalProperties:
                         enum:
                         - Pending
@@ -1053,14 +1036,14 @@ spec:
                       maxProperties: 2
                       type: object
                     awaitedUntil:
-                      description: awaitedUntil is when the ballot stops waiting for the edge's vote; absent if
-                        it does not wait. Set by the hub.
+                      description: awaitedUntil is the time at which the ballot stops waiting for the edge's vote.
+                        It is absent if the ballot is not waiting. Populated by the hub.
                       format: date-time
                       type: string
                     abstention:
-                      description: abstention is why the ballot does not wait for the edge, although it has not
-                        voted. One of Refused, CannotCompare, OlderAgent, NotSupported, Offline, Overdue. Set by
-                        the hub.
+                      description: 'abstention explains why the ballot is not waiting for the edge, although it
+                        has not voted. Possible values: Refused, CannotCompare, OlderAgent, NotSupported, Offline,
+                        Overdue. Populated by the hub.'
                       enum:
                       - Refused
                       - CannotCompare
@@ -1071,21 +1054,21 @@ spec:
                       type: string
                     lastOffered:
                       description: lastOffered is a model to which the edge may have switched since it disconnected.
-                        At most 83 characters. Set by the hub.
+                        Populated by the hub.
                       maxLength: 83
                       type: string
                     restored:
                       description: restored is true if this entry comes from a backup, and the edge has not reported
-                        since. Set by the hub.
+                        since. Populated by the hub.
                       type: boolean
                     reportedAt:
-                      description: reportedAt is when the hub got this report. An edge reports when it connects,
-                        and each change. Set by the hub.
+                      description: reportedAt is the time at which the hub received this report. An edge reports
+                        when it connects, and after each change. Populated by the hub.
                       format: date-time
                       type: string
                     message:
-                      description: message is one sentence for people with the next step. At most 1024 characters.
-                        Set by the hub.
+                      description: message is a human-readable explanation that includes the next step. Populated
+                        by the hub.
                       maxLength: 1024
                       type: string
                   required:

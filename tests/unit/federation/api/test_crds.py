@@ -122,11 +122,18 @@ def test_descriptions_begin_with_the_name() -> None:
             assert text.startswith(f"{name} "), f"{path}.{name}"
             assert text.endswith("."), f"{path}.{name}"
             if ".spec" in path:
-                assert "change" in text, f"{path}.{name}"
-                names_default = "Required." in text or "No default." in text or "Default " in text
-                assert names_default or child.get("type") == "object", f"{path}.{name}"
+                assert any(rule.removesuffix(".") in text for rule in meta.Change), f"{path}.{name}"
+                assert (". Required." in text) == (name in node.get("required", ())), f"{path}.{name}"
+                assert text.count("Defaults to ") <= 1 and "No default" not in text, f"{path}.{name}"
             if ".spec" in path and "default" in child and child.get("type") != "object":
-                assert f"Default {json.dumps(child['default'])}." in text, f"{path}.{name}"
+                assert f"Defaults to {json.dumps(child['default'])}." in text, f"{path}.{name}"
+
+
+def test_an_immutable_field_of_a_training_says_when_it_can_be_updated() -> None:
+    descriptions = {path: node.get("description", "") for path, node in nodes()}
+    retrain = next(text for path, text in descriptions.items() if path.endswith(".spec.retrain"))
+
+    assert retrain.endswith("Cannot be updated, unless the training has ended and retrainPolicy is OnChange.")
 
 
 def test_rules_are_cel_with_plain_messages() -> None:
