@@ -151,6 +151,16 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
     )
 
 
+def plan_or_ask_hub(session: Session, request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
+    """Like `plan`, but raise joining.OtherName only for a rename that the hub does not refuse anyway."""
+    try:
+        return plan(request, in_foreground=in_foreground)
+    except joining.OtherName:
+        renamed = plan(dataclasses.replace(request, may_rename=True), in_foreground=in_foreground)
+        asyncio.run(joining.ask_hub(session, renamed.invitation, renamed.installation))
+        raise
+
+
 def _read_bandwidth(directory: Path) -> dict[str, str]:
     files = (directory / direction for direction in (rates.UPLOAD, rates.DOWNLOAD))
     return {file.name: file.read_text(errors="replace") for file in files if strict_paths.exists(file)}
@@ -166,7 +176,7 @@ def _add_certificate(installation: installed.Installed, state: Path) -> installe
 
 
 def check_invitation(session: Session, planned: MachineJoinPlan) -> None:
-    """Ask the hub before anything is installed or a member is renamed. Raises: Refused."""
+    """Ask the hub before anything is installed or a member is renamed. Raises: Refused, Failed."""
     rename = joining.describe_rename(planned.invitation, planned.installation)
     if rename or planned.environment is not None:  # in the foreground, the agent itself answers as quickly
         asyncio.run(joining.ask_hub(session, planned.invitation, planned.installation))

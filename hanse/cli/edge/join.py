@@ -305,7 +305,9 @@ def _join_machine(
 ) -> None:
     from hanse.machine import joining as machine_joining
 
-    plan = _asking(request, lambda asked: machine_joining.plan(asked, in_foreground=in_foreground))
+    plan = _asking(
+        request, lambda asked: machine_joining.plan_or_ask_hub(session, asked, in_foreground=in_foreground)
+    )
     for line in plan.lines():
         session.reporter.progress(line)
     machine_joining.check_invitation(session, plan)

@@ -262,11 +262,13 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
             "KUBECONFIG"
         )
     await join_progress.wait_for_deleted_namespace(api, namespace, report, timeout)
-    planned = plan(request, await installed.find(api, namespace))
+    # Nobody is asked to confirm a rename that the hub would refuse, so that question comes last.
+    tentative = dataclasses.replace(request, may_rename=True)
+    planned = plan(tentative, await installed.find(api, namespace))
     if await _is_for_own_hub(session, planned):
         inside = kube_api.door_inside()
         report(f"this edge joins the hub on its own cluster, through the Service {inside}")
-        planned = plan(dataclasses.replace(_unpacked(request), hub=inside), planned.installation)
+        planned = plan(dataclasses.replace(_unpacked(tentative), hub=inside), planned.installation)
     invitation = planned.invitation
     if (consequence := describe_change_of_hub(invitation, planned.installation)) and not request.replaces_hub:
         raise OtherFederation(consequence)
@@ -277,7 +279,7 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     rename = describe_rename(invitation, planned.installation)
     if not skip_checks and (rename or not request.only_invitation):
         await ask_hub(session, invitation, planned.installation)
-    if rename:
+    if check_rename(request, invitation, planned.installation):
         session.note(rename)
     await _apply(session, planned, skip_checks=skip_checks)
     marked = edge_manifests.read_mark(planned.manifests)
@@ -310,7 +312,10 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
 async def ask_hub(
     session: Session, invited: edge_manifests.Invitation, installation: installed.Installed
 ) -> None:
-    """Stop if the hub rejects the invitation, and tell the owner if it does not answer. Raises: Refused."""
+    """Stop if the hub rejects the invitation, and tell the owner if it does not answer.
+
+    Raises: as `name_check.check`.
+    """
     from hanse.edge.membership import name_check  # other commands do not wait for gRPC
 
     if failure := await name_check.check(invited, installation):

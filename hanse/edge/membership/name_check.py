@@ -6,13 +6,12 @@ from federation.trust import connection_errors, pinning
 from federation.wire import addresses, denials, hanse_pb2, hanse_pb2_grpc
 from hanse.api_server import lab_addresses
 from hanse.edge.membership import edge_manifests, installed
-from hanse.session.errors import Refused
+from hanse.session.errors import Failed, Refused
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 
-_FINAL = (
-    denials.Reason.CLUSTER_NAME_TAKEN,
-    denials.Reason.EXPELLED,
+_OF_THE_NAME = (denials.Reason.CLUSTER_NAME_TAKEN, denials.Reason.EXPELLED)
+_OF_THE_TOKEN = (
     denials.Reason.TOKEN_MALFORMED,
     denials.Reason.TOKEN_UNKNOWN,
     denials.Reason.TOKEN_USED,
@@ -31,7 +30,8 @@ async def check(
         stop, because only the agent must reach the hub.
 
     Raises:
-        Refused: The hub rejects the name or the token.
+        Refused: The hub rejects the name.
+        Failed: The hub rejects the token. Scripts know this exit code from joins in which the agent asks.
     """
     installation = installation or installed.Installed()
     if invitation.is_member or installation.has_key_for(invitation):
@@ -52,7 +52,9 @@ async def check(
         is_repeated = (
             denial.reason is denials.Reason.TOKEN_USED and installation.cluster == invitation.cluster
         )
-        if denial.reason in _FINAL and not is_repeated:
+        if denial.reason in _OF_THE_TOKEN and not is_repeated:
+            raise Failed(f"nothing was installed: {denial.message}") from error
+        if denial.reason in _OF_THE_NAME:
             raise Refused(f"nothing was installed: {denial.message}") from error
     return ""
 

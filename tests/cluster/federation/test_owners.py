@@ -95,7 +95,7 @@ def test_a_refused_join_leaves_the_cluster_as_it_was(clusters: Clusters) -> None
         before = list_objects(clusters)
         with forwarded_hub(clusters) as hub:
             refused = run_hanse(clusters, "join", hub, *invitation, "--name", name)
-        assert refused.returncode == 2 and cause in refused.stderr, refused.stderr
+        assert refused.returncode == 1 and cause in refused.stderr, refused.stderr
         assert list_objects(clusters) == before
 
     own = invite(EDGE)

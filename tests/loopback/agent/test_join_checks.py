@@ -16,7 +16,7 @@ from federation.kube import client
 from federation.trust import identity as identities
 from hanse.api_server import kube_api
 from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
-from hanse.session.errors import Failed, Refused
+from hanse.session.errors import Failed
 from hanse.session.session import Session
 from tests.fakes import certificates, running_hub, terminal
 from tests.loopback.agent import join_steps
@@ -52,7 +52,7 @@ async def test_a_rejected_token_installs_nothing_and_renames_no_member(api, hub,
         (request_for(hub, ALSO_FOR_ZURICH, "geneva", "checked"), "is for another cluster"),
         (dataclasses.replace(used, token="hanse_abcdefgh." + "x" * 43), "no such join token"),
     ):
-        with pytest.raises(Refused, match=f"^nothing was installed: .*{cause}"):
+        with pytest.raises(Failed, match=f"^nothing was installed: .*{cause}"):
             await join(api, request)
     assert await kube_api.absent_is_none(api.get("Namespace", "checked")) is None
 
@@ -62,9 +62,12 @@ async def test_a_rejected_token_installs_nothing_and_renames_no_member(api, hub,
     metadata = {"name": edge_manifests.IDENTITY_SECRET, "namespace": "checked"}
     data = {"tls.crt": base64.b64encode(issued.chain_pem).decode()}
     await api.apply({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "data": data})
-    for request in (used, dataclasses.replace(used, only_invitation=True)):
-        with pytest.raises(Refused, match="was used already"):
+    unconfirmed = dataclasses.replace(used, may_rename=False)  # nobody is asked about a refused rename
+    for request in (used, unconfirmed, dataclasses.replace(used, only_invitation=True)):
+        with pytest.raises(Failed, match="was used already"):
             await join(api, request)
+    with pytest.raises(joining.OtherName):
+        await join(api, unconfirmed, skip_checks=True)
     assert (await installed.find(api, "checked")).cluster == "basel"
 
     await api.delete("ConfigMap", edge_manifests.CONFIGURATION, "checked")
@@ -123,7 +126,7 @@ async def test_a_key_from_another_federation_does_not_skip_the_check(hub, tmp_pa
     await use_token(hub, tmp_path / "zurich")
     leftover = installed.Installed(certified_name="zurich", certified_pins=("sha256:" + "b" * 64,))
     invitation = joining.invitation(request_for(hub, FOR_ZURICH, "zurich", "hanse"), leftover)
-    with pytest.raises(Refused, match="was used already"):
+    with pytest.raises(Failed, match="was used already"):
         await name_check.check(invitation, leftover)
     of_this_hub = dataclasses.replace(leftover, certified_pins=(hub.endpoints.ca_pin,))
     assert await name_check.check(invitation, of_this_hub) == ""

@@ -42,7 +42,7 @@ def test_the_service_from_joining_to_leaving(place: Path) -> None:
     try:
         with guest.booted():
             wrong = hub.invitation().replace(hub.tokens["edge-1"][-8:], "a" * 8)
-            refused = guest.run(f"sudo hanse join --machine {wrong}", status=2)
+            refused = guest.run(f"sudo hanse join --machine {wrong}", status=1)
             assert "nothing was installed: no such join token" in refused
             assert not guest.path("/etc/hanse").exists() and not guest.path("/opt/hanse").exists()
             assert "/usr/bin/hanse" not in refused
