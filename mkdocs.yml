@@ -73,6 +73,7 @@ nav:
           - SQL and OMOP: edge/sql.md
           - S3: reference/details/s3-datasets.md
           - GPUs: edge/gpus.md
+          - Limit bandwidth: edge/bandwidth.md
           - Node autoscalers: edge/autoscalers.md
           - Edge web UI: edge/page.md
       - Protect your data:

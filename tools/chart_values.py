@@ -6,6 +6,8 @@ import json
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from federation.wire.bandwidth import rates
+
 Schema = dict[str, Any]
 
 _PORT = {"minimum": 1, "maximum": 65535}
@@ -64,6 +66,8 @@ def schema(side: str, registry: str, deployment: dict[str, Any]) -> Schema:
     }
     if side == "hub":
         values |= _of_the_hub(deployment["spec"]["replicas"])
+    else:
+        values["bandwidth"] = _group(upload=_rate("to"), download=_rate("from"))
     values["global"] = _value("object", "Values of a parent chart. Not used.")
     return {"$schema": "http://json-schema.org/draft-07/schema#", **_group(**values)}
 
@@ -103,6 +107,11 @@ def _of_the_hub(replicas: int) -> dict[str, Schema]:
             default={},
         ),
     }
+
+
+def _rate(preposition: str) -> Schema:
+    description = f"Limit for all transfers {preposition} the hub together, from `100kbit` to `10Gbit`."
+    return _value("string", description, pattern=f"^{rates.NONE}$|{rates.PATTERN}")
 
 
 def _value(kind: str, description: str, **keywords: Any) -> Schema:

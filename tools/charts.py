@@ -72,6 +72,8 @@ def files(name: str, chart: dict[str, Any]) -> Iterator[tuple[str, str]]:
     yield "templates/NOTES.txt", _OLD_VALUES + chart["notes"] + "\n"
     namespace = deployment["metadata"]["namespace"]
     yield "templates/configmap-hanse-pod-defaults.yaml", _MADE + _POD_DEFAULTS.replace("NAMESPACE", namespace)
+    if name == "edge":
+        yield "templates/configmap-hanse-bandwidth.yaml", _MADE + _BANDWIDTH.replace("NAMESPACE", namespace)
     for manifest in manifests:
         metadata = manifest["metadata"]
         kind = manifest["kind"].lower()
@@ -152,6 +154,22 @@ data:
 """
 """Without values, the owner may create this ConfigMap with another tool."""
 
+_BANDWIDTH = """\
+{{- if .Values.bandwidth }}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: hanse-bandwidth
+  namespace: NAMESPACE
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/part-of: hanse
+    {{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
+data: {{ toJson .Values.bandwidth }}
+{{- end }}
+"""
+"""Without values, `hanse join` may create this ConfigMap."""
+
 
 def _yaml(value: Any) -> str:
     return yaml.dump(value, Dumper=yaml_text.Dumper, sort_keys=False, width=110, allow_unicode=True)
@@ -197,6 +215,8 @@ def _template(manifest: Manifest, config: str) -> str:
         if config:
             manifest["spec"]["replicas"] = slot(".Values.replicas")
             extend(about["annotations"], _CONFIG_DIGEST)
+        else:
+            extend(about["annotations"], _BANDWIDTH_MARK)
     if kind == "Service" and name == "hanse-door":
         (port,) = manifest["spec"]["ports"]
         port["port"] = slot(".Values.door.port")
@@ -236,6 +256,8 @@ _CONDITIONS = {
 _IMAGE = r'"{{ .Values.registry }}/\1:{{ .Values.tag | default .Chart.AppVersion }}"'
 _CONFIG = 'mustMergeOverwrite (.Files.Get "config.json" | fromJson) .Values.config | toPrettyJson | quote'
 _CONFIG_DIGEST = 'and .Values.config (dict "hanse.dev/settings-digest" (toJson .Values.config | sha256sum))'
+_BANDWIDTH_MARK = 'and .Values.bandwidth (dict "hanse.dev/bandwidth" (toJson .Values.bandwidth))'
+"""The agent reads its limit when it starts, so a change must replace its pod."""
 
 if __name__ == "__main__":
     main()

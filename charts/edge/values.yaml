@@ -39,4 +39,7 @@ resources:
   agent: {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}}
   # Requests and limits of the container `gate`.
   gate: {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}}
+bandwidth: {}
+  # upload (string): Limit for all transfers to the hub together, from `100kbit` to `10Gbit`.
+  # download (string): Limit for all transfers from the hub together, from `100kbit` to `10Gbit`.
 # global (object): Values of a parent chart. Not used.

@@ -14,11 +14,12 @@ from typing import Any
 
 from coordinator.aggregator import hub_messages, metrics_log, noise_report, participation, state_losses
 from coordinator.aggregator.recording import recorder
-from coordinator.aggregator.rounds import events, instructions
+from coordinator.aggregator.rounds import events, instructions, round_rules
 from federation.api import failures, reasons, release
 from federation.api import training as training_api
 from federation.models import app_metrics, cards
 from federation.telemetry import logs
+from federation.wire.bandwidth import rates
 
 log = logs.get_logger(__name__)
 
@@ -122,6 +123,10 @@ class Collector:
         """False once a client has said that a restart has reset a part of its state."""
         self.noise_sharing: noise_report.Sharing | None = noise_report.Sharing()
         """None until secure aggregation has had a round in this process."""
+        self.bandwidth_limits: dict[str, rates.Limit] = {}
+        """By cluster: what its gate has announced."""
+        self.rules = round_rules.RoundRules()
+        """The latest rules, whose deadline a model must meet under those limits."""
         self._lock = threading.Lock()
         self._clusters: dict[str, _Cluster] = {}
         self._updates = participation.UpdateCounts()

@@ -120,9 +120,10 @@ class Service:
             self._on_refusal(cause)
             raise ConnectionError(cause)
         config, spec = self._config, self._spec
+        self._progress.rules = round_rules.of_spec(spec)
         machine = rounds.RoundMachine(
             f"{config.namespace}/{config.name}",
-            self._add_grace_periods(round_rules.of_spec(spec)),
+            self._add_grace_periods(self._progress.rules),
             paused_clock.monotonic(),
             resumes_in=self._resumes_in,
         )
@@ -203,6 +204,7 @@ class Service:
             case "rules":
                 rules = hub_messages.rules_from_wire(directive.rules)
                 self._driver.handle(events.RulesChanged(self._add_grace_periods(rules), now))
+                self._progress.rules = rules
                 self._on_rounds(rules.rounds)
                 self._notify_hub()
 

@@ -55,6 +55,8 @@ class KubernetesConfig(pydantic.BaseModel):
     """The image of clients whose training names none; empty: HANSE_CLIENT_IMAGE."""
     pod: str = ""
     """This agent's pod, which `hanse leave` labels; empty: POD_NAME."""
+    pod_ip: str = ""
+    """This pod's address, at which package pods share a bandwidth limit; empty: POD_IP."""
     agent_image: str = ""
     """This agent's image, which also copies datasets from buckets; empty: HANSE_AGENT_IMAGE."""
     node_selector: dict[str, str] = pydantic.Field(default_factory=dict)
@@ -133,6 +135,9 @@ class AgentConfig(pydantic.BaseModel):
     """The HTTP proxy to the hub, as http://HOST:PORT; empty: HTTPS_PROXY and NO_PROXY of the environment."""
     proxy_login_directory: pathlib.Path = pathlib.Path("/etc/hanse/proxy")
     """The directory with the files `username` and `password`, if `proxy` needs them."""
+    bandwidth_directory: pathlib.Path | None = None
+    """The directory with the files `upload` and `download`, each with a bandwidth limit such as 2Mbit; empty:
+    where `hanse join` and Helm put them. Agents up to 0.10.0 refuse this setting."""
     token_file: pathlib.Path
     """The file with the one-time join token; read only to join."""
     ca_pin: str = ""
@@ -202,6 +207,7 @@ def in_pod(config: KubernetesConfig, environment: Mapping[str, str]) -> Kubernet
         update={
             "namespace": config.namespace or environment.get("POD_NAMESPACE") or DEFAULT_NAMESPACE,
             "pod": config.pod or environment.get("POD_NAME", ""),
+            "pod_ip": config.pod_ip or environment.get("POD_IP", ""),
             "gate_directory": config.gate_directory or environment.get("HANSE_GATE_DIRECTORY", ""),
             "agent_image": config.agent_image or environment.get("HANSE_AGENT_IMAGE", ""),
             "client_image": config.client_image or environment.get("HANSE_CLIENT_IMAGE", ""),

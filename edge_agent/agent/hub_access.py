@@ -10,11 +10,19 @@ from federation.trust import credentials
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class Hub:
-    """The hub that this edge has joined. `address` is also that of aggregators, if the hub has only one."""
+    """The hub that this edge has joined. `address` is also that of aggregators, if the hub has only one.
+
+    paced_channel: for apps, if the edge has a bandwidth limit. The session must not wait behind them.
+    """
 
     channel: credentials.ReloadingChannel
     trust_domain: str
     address: str = ""
+    paced_channel: credentials.ReloadingChannel | None = None
+
+    @property
+    def download_channel(self) -> credentials.ReloadingChannel:
+        return self.paced_channel or self.channel
 
 
 class HubAccess:

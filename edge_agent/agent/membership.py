@@ -27,6 +27,7 @@ from federation.trust import bundle, following, pinning
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc, keepalive, limits
+from federation.wire.bandwidth import schedule
 
 _log = logs.get_logger(__name__)
 
@@ -67,6 +68,7 @@ async def take_part(
     evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
     dial: credentials.Dial = credentials.own_channel,
+    throttle: schedule.Throttle = schedule.UNLIMITED,
 ) -> None:
     """Run the agent until cancelled, and connect it to the hub once the edge has joined.
 
@@ -136,12 +138,15 @@ async def take_part(
         credentials.hold(follower, backend.paths.identity)
         # If the hub names no other control address, it is the address with which the agent joined.
         address = enrollment.control_address or config.enrollment_address
-        channel = trust.CredentialDirectory(backend.paths.identity).reloading_channel(
-            address, enrollment.control_server_name, CHANNEL_OPTIONS
-        )
-        hub = hub_access.Hub(channel, enrollment.trust_domain, address)
+        identity = trust.CredentialDirectory(backend.paths.identity)
+        destination = (address, enrollment.control_server_name, CHANNEL_OPTIONS)
+        channel = identity.reloading_channel(*destination)
+        paced_channel = identity.reloading_channel(*destination, throttle) if throttle else None
+        hub = hub_access.Hub(channel, enrollment.trust_domain, address, paced_channel)
         async with contextlib.AsyncExitStack() as opened:
             opened.push_async_callback(channel.close)
+            if paced_channel is not None:
+                opened.push_async_callback(paced_channel.close)
             link = await opened.enter_async_context(agent.link_to(hub))
             renewal = credentials.renew_continually(
                 backend.paths.identity,

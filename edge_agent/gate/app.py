@@ -167,6 +167,7 @@ class Gate:
             state_directory=config.state_directory,
             now=self._now,
             activity=activity.Tracker(note_file.write),
+            bandwidth=config.throttle.limit,
         )
 
 

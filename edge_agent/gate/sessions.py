@@ -14,6 +14,7 @@ from edge_agent.gate import activity as activities
 from edge_agent.gate import egress, holds, routes, upstream
 from federation.audit import writer
 from federation.trust import calls
+from federation.wire.bandwidth import rates
 
 
 class Interrupted(Exception):
@@ -59,6 +60,7 @@ class Outlet:
     activity: activities.Tracker = dataclasses.field(
         default_factory=lambda: activities.Tracker(lambda _: None)
     )
+    bandwidth: rates.Limit = dataclasses.field(default_factory=rates.Limit)
 
     @property
     def directory(self) -> pathlib.Path:

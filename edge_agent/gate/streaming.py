@@ -21,6 +21,7 @@ from federation.telemetry import logs
 from federation.trust import calls
 from federation.wire import codec, denials, frames, limits, transfers
 from federation.wire import hanse_pb2 as pb
+from federation.wire.bandwidth import announcement
 
 _log = logs.get_logger(__name__)
 
@@ -119,13 +120,15 @@ class Streaming:
         return message
 
     def _take_own_frames(self, received: Sequence[output_limit.Frame]) -> list[output_limit.Frame]:
-        """Return the frames without those that only the gate may read or send."""
-        passed = []
+        """Return the frames without those that only the gate may read or send, and with its limit."""
+        passed: list[output_limit.Frame] = []
         for frame in received:
             kind = None if isinstance(frame, frames.Chunk) else frame.WhichOneof("body")
             if kind in ("hello", "readiness") and not isinstance(frame, frames.Chunk):
                 self._outlet.activity.on_frame(frame)
-            if kind not in ("readiness", "standby"):
+            if kind == "hello" and not isinstance(frame, frames.Chunk):
+                passed.append(pb.ClientFrame(hello=announcement.add_to(frame.hello, self._outlet.bandwidth)))
+            elif kind not in ("readiness", "standby"):
                 passed.append(frame)
         return passed
 

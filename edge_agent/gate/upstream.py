@@ -23,6 +23,7 @@ from federation.attestation import snp
 from federation.telemetry import logs
 from federation.trust import calls, connection_errors, credentials, directory, name_filters
 from federation.wire import addresses, cloud_metadata, exchange_call, name_resolution, proxies
+from federation.wire.bandwidth import rates
 
 _log = logs.get_logger(__name__)
 
@@ -117,7 +118,8 @@ class Upstream:
 
     async def _call(self, opened: contextlib.AsyncExitStack) -> grpc.aio.StreamStreamCall:
         stamp, target = self._credentials.stamp(), await self._find_target()
-        destination = (target, self._route.aggregator_server_name, CHANNEL_OPTIONS)
+        options = rates.adapt_options(CHANNEL_OPTIONS, self._config.throttle.limit)
+        destination = (target, self._route.aggregator_server_name, options)
         channel = await opened.enter_async_context(self._credentials.channel(*destination))
         self._holds.clear(ClusterReason.NETWORK_NOT_READY)
         if self._verifier is not None:
@@ -154,7 +156,10 @@ class Upstream:
     def _show_failure(self, explanation: str) -> None:
         reason, earlier = ClusterReason.AGGREGATOR_UNREACHABLE, self._holds.read()
         if earlier is None or earlier.reason == reason:  # any other hold says more
-            message = f"the gate of {self._config.cluster} cannot connect to the aggregator: {explanation}"
+            cluster, address = self._config.cluster, self._route.aggregator_address
+            if throttle := self._config.throttle:
+                explanation = name_filters.explain_pacing_failure(address, throttle) or explanation
+            message = f"the gate of {cluster} cannot connect to the aggregator at {address}: {explanation}"
             self._holds.show(holds.Hold(reason, message))
 
     async def _until_changed(self, target: str, stamp: tuple[object, ...]) -> None:
@@ -180,7 +185,15 @@ class Upstream:
                     "make aggregators reachable there"
                 )
         ips = () if has_proxy else await self._find_ips(address)  # a proxy resolves the name itself
-        if relay := await name_filters.find_relay(address, self._route.aggregator_server_name, ips):
+        try:
+            server_name, throttle = self._route.aggregator_server_name, self._config.throttle
+            relay = await name_filters.find_relay(address, server_name, ips, throttle)
+        except OSError as error:
+            raise _NoDestination(
+                f"the gate cannot keep the edge's bandwidth limit, because it cannot create a socket in its "
+                f"temporary directory ({error.strerror}); ask the edge's owner to check that directory"
+            ) from error
+        if relay:
             return relay
         if has_proxy:
             return address

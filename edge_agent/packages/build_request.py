@@ -12,6 +12,7 @@ import pathlib
 import pydantic
 
 from federation.api import package_indexes
+from federation.wire.bandwidth import schedule
 
 BUILT = "Built"
 
@@ -26,6 +27,7 @@ class BuildRequest(pydantic.BaseModel):
     needed, limit_bytes: see `Store.shrink`.
     last_uses: when environments were last used without such a pod, by key, in Unix seconds.
     address, server_name: of the training's aggregator. proxy: the HTTP proxy to it, with its login.
+    throttle: the edge's bandwidth limit. It applies to the hub, and not to mirrors.
     is_complete: the environment also gets the packages that the image has. That of a model must still be
         right after the edge's image has changed.
     has_gpu: the client asks for a GPU.
@@ -45,6 +47,7 @@ class BuildRequest(pydantic.BaseModel):
     address: str
     server_name: str
     proxy: str = pydantic.Field(default="", repr=False)
+    throttle: schedule.Throttle = schedule.UNLIMITED
     is_complete: bool = False
     has_gpu: bool = False
     mirrors: package_indexes.Indexes = ()

@@ -156,7 +156,7 @@ async def _fetch(
         sum(blob.size for blob in locks.distinct([*blobs, *mirrored])),
     )
     identity = credentials.CredentialDirectory(request.credentials)
-    channel = identity.reloading_channel(request.address, request.server_name)
+    channel = identity.reloading_channel(request.address, request.server_name, throttle=request.throttle)
     from_hub = _Arrivals(counter)
     try:
         for wheel in mirrored:
@@ -216,7 +216,10 @@ async def _fetch_blob(
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"the hub lacks {name}; {step}") from error
             failures = 1 if target.tell() > offset else failures + 1
             if failures >= TRIES and (denial is not None or not arrivals.are_recent):
-                why = "the connection to the hub broke" if denial is None else denial.message
+                cause = f"the connection to the hub at {channel.address} broke"
+                if failure := channel.explain_pacing_failure():
+                    cause += f": {failure}"
+                why = cause if denial is None else denial.message
                 raise NotBuilt(Reason.FETCHING_PACKAGES, f"{name} was not received: {why}") from error
             await channel.close()  # a connection that has become silent may never answer again
             await asyncio.sleep(1.0)
@@ -230,7 +233,7 @@ async def _receive(
         call = hanse_pb2_grpc.ExchangeStub(open_channel).FetchBlob(request)
         try:
             while target.tell() < blob.size:  # a hub cannot send more than the owner has allowed
-                async with asyncio.timeout(SILENCE_SECONDS):
+                async with asyncio.timeout(SILENCE_SECONDS + channel.chunk_wait_seconds):
                     chunk = await call.read()
                 if chunk is grpc.aio.EOF or not chunk.data:
                     return

@@ -22,7 +22,8 @@ import structlog
 
 from federation.trust import bundle, certificates, directory, name_filters, tls
 from federation.trust import identity as identities
-from federation.wire import addresses, proxies
+from federation.wire import addresses, limits, proxies
+from federation.wire.bandwidth import rates, schedule
 
 _log = structlog.get_logger(__name__)
 
@@ -122,14 +123,20 @@ class CredentialDirectory:
             options,
         )
 
-    def reloading_channel(self, address: str, server_name: str, options: Options = ()) -> ReloadingChannel:
+    def reloading_channel(
+        self,
+        address: str,
+        server_name: str,
+        options: Options = (),
+        throttle: schedule.Throttle = schedule.UNLIMITED,
+    ) -> ReloadingChannel:
         """Return a channel that follows changes of the files. See `ReloadingChannel`."""
-        return ReloadingChannel(self, address, server_name, options)
+        return ReloadingChannel(self, address, server_name, options, throttle)
 
 
 class ReloadingChannel:
     """Channels to one server, each with the credentials that are current when its use begins. They pass
-    a filter of server names; see `name_filters`.
+    a filter of server names, and keep to the throttle's bandwidth limit; see `name_filters`.
 
         async with reloading.use() as channel:      # checks whether the files have changed
             ...one call, or one long stream...      # keeps its channel
@@ -138,21 +145,40 @@ class ReloadingChannel:
     """
 
     def __init__(
-        self, credentials: CredentialDirectory, address: str, server_name: str, options: Options = ()
+        self,
+        credentials: CredentialDirectory,
+        address: str,
+        server_name: str,
+        options: Options = (),
+        throttle: schedule.Throttle = schedule.UNLIMITED,
     ) -> None:
         self._credentials = credentials
         self._address = address
         self._server_name = server_name
-        self._options = tuple(options)
+        self._options = rates.adapt_options(options, throttle.limit)
+        self._throttle = throttle
         self._current: _Counted | None = None
+
+    @property
+    def address(self) -> str:
+        return self._address
+
+    @property
+    def chunk_wait_seconds(self) -> float:
+        """How much longer the next chunk of a download may take because of the bandwidth limit."""
+        return rates.longest_wait_seconds(limits.FILE_CHUNK_BYTES, self._throttle.limit.download)
+
+    def explain_pacing_failure(self) -> str:
+        """See `name_filters.explain_pacing_failure`."""
+        return name_filters.explain_pacing_failure(self._address, self._throttle) if self._throttle else ""
 
     @contextlib.asynccontextmanager
     async def use(self) -> AsyncIterator[grpc.aio.Channel]:
         """Return a channel with the current credentials.
 
-        Raises: directory.CredentialsUnusable.
+        Raises: directory.CredentialsUnusable; under a bandwidth limit also OSError.
         """
-        relay = await name_filters.find_relay(self._address, self._server_name)
+        relay = await name_filters.find_relay(self._address, self._server_name, throttle=self._throttle)
         counted, replaced = self._newest(relay or self._address)
         counted.users += 1
         try:

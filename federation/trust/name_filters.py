@@ -5,6 +5,9 @@ way, gRPC verifies the hub as usual.
 
 A process probes a hub before its first connection, and later in the background. Once it has needed the outer
 connection, it keeps to it while that works, so that a firewall does not log a refused name again and again.
+
+Under a bandwidth limit, either way leads through a pacing relay (`federation.wire.bandwidth`). It comes last,
+so that it counts the bytes of the outer connection too.
 """
 
 from __future__ import annotations
@@ -23,8 +26,9 @@ from typing import Final
 import structlog
 from cryptography import x509
 
-from federation.trust import certificates, outer_tls
+from federation.trust import certificates, connection_errors, outer_tls
 from federation.wire import addresses, proxies, tunnels
+from federation.wire.bandwidth import relay, schedule
 
 _log = structlog.get_logger(__name__)
 
@@ -49,23 +53,45 @@ class Way(enum.Enum):
     """No hub answers."""
 
 
-async def find_relay(address: str, server_name: str, ips: Sequence[str] = ()) -> str:
+async def find_relay(
+    address: str, server_name: str, ips: Sequence[str] = (), throttle: schedule.Throttle = schedule.UNLIMITED
+) -> str:
     """Return the gRPC target to use in place of the hub's host:port; empty if connections go directly.
 
     server_name: the name that the caller wants to reach there.
     ips: the only addresses to connect to; empty for all that the host has.
-    Raises: proxies.ProxyUnusable.
+    Raises: proxies.ProxyUnusable; OSError if a pacing relay cannot start.
     """
-    if not _may_be_filtered(address):
+    if not (throttle or _may_be_filtered(address)):
         return ""
     hub = _hub_at(address)
     hub.ips, hub.proxy = tuple(ips), proxies.choose(address, os.environ)
+    if not _may_be_filtered(address):
+        return hub.find_paced_target(throttle)
     if hub.probe_at is None:
         await asyncio.to_thread(hub.probe, server_name)
     elif hub.probe_at <= time.monotonic():
         hub.probe_at = time.monotonic() + RECHECK_SECONDS
         threading.Thread(target=hub.probe, args=(server_name,), name="probe", daemon=True).start()
-    return hub.relay_target
+    return hub.find_paced_target(throttle) if throttle else hub.relay_target
+
+
+def explain_pacing_failure(address: str, throttle: schedule.Throttle) -> str:
+    """Return why the pacing relay could not open its last connection; empty if it could, or if there is none.
+
+    The hub may read the result, so it has no address of the owner's proxy.
+    """
+    pacing = _hub_at(address).pacing_relays.get(throttle)
+    match pacing and pacing.failure:
+        case relay.ScheduleUnreachable() as error:
+            return f"{error}; ask the edge's owner to check the agent and the NetworkPolicy hanse-bandwidth"
+        case tunnels.TunnelRefused():
+            return connection_errors.explain_step(connection_errors.Step.TCP, "the proxy opens no tunnel")
+        case socket.gaierror() as error:
+            return connection_errors.explain_step(connection_errors.Step.NAME, error.strerror or "")
+        case OSError() as error:
+            return connection_errors.explain_step(connection_errors.Step.TCP, error.strerror or "")
+    return ""
 
 
 async def explain(address: str, server_name: str) -> str:
@@ -111,6 +137,20 @@ class _Hub:
         self._address = address
         self._host, self._port = addresses.split(address)
         self._lock = threading.Lock()
+        self.pacing_relays: dict[schedule.Throttle, relay.Relay] = {}
+        self._paced_outer_relays: dict[schedule.Throttle, outer_tls.Relay] = {}
+
+    def find_paced_target(self, throttle: schedule.Throttle) -> str:
+        """Return the gRPC target that takes the current way within a bandwidth limit. Raises: OSError."""
+        if throttle not in self.pacing_relays:
+            self.pacing_relays[throttle] = relay.Relay(throttle, self._connect)
+        path = self.pacing_relays[throttle].path
+        if not self.relay_target:
+            return f"unix:{path}"
+        if throttle not in self._paced_outer_relays:
+            connect = functools.partial(schedule.connect_to_path, path)
+            self._paced_outer_relays[throttle] = outer_tls.Relay(self._host, connect)
+        return f"unix:{self._paced_outer_relays[throttle].path}"
 
     def probe(self, server_name: str) -> Way:
         """Find the way, and use it from now on. Blocks."""
@@ -153,12 +193,12 @@ class _Hub:
     def _relay(self) -> outer_tls.Relay:
         return outer_tls.Relay(self._host, self._connect)
 
-    def _connect(self) -> socket.socket:
+    def _connect(self, buffer_bytes: int = 0) -> socket.socket:
         *others, last = [addresses.join(ip, self._port) for ip in self.ips] or [self._address]
         for address in others:
             with contextlib.suppress(OSError):
-                return tunnels.connect(address, PROBE_SECONDS, self.proxy)
-        return tunnels.connect(last, PROBE_SECONDS, self.proxy)
+                return tunnels.connect(address, PROBE_SECONDS, self.proxy, buffer_bytes)
+        return tunnels.connect(last, PROBE_SECONDS, self.proxy, buffer_bytes)
 
     def _connect_to_relay(self) -> socket.socket:
         try:
@@ -166,10 +206,9 @@ class _Hub:
         except OSError as error:
             _log.warning("relay not started", error=str(error), detail="it needs a socket in TMPDIR")
             raise
-        with socket.socket(socket.AF_UNIX) as connection:
-            connection.connect(path)
-            connection.settimeout(2 * PROBE_SECONDS)
-            return connection.dup()
+        connection = schedule.connect_to_path(path)
+        connection.settimeout(2 * PROBE_SECONDS)
+        return connection
 
 
 @functools.cache

@@ -953,7 +953,7 @@ class StopReadiness(_message.Message):
     def __init__(self, loading_seconds: _Optional[float] = ..., has_unsaved_variables: _Optional[bool] = ..., overwritten_file: _Optional[str] = ...) -> None: ...
 
 class ClientHello(_message.Message):
-    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions", "can_pace", "last_settled", "output_offer", "readiness")
+    __slots__ = ("protocol", "held", "receiving", "warm", "knows_differences", "reports_positions", "can_pace", "last_settled", "output_offer", "readiness", "upload_limit", "download_limit")
     PROTOCOL_FIELD_NUMBER: _ClassVar[int]
     HELD_FIELD_NUMBER: _ClassVar[int]
     RECEIVING_FIELD_NUMBER: _ClassVar[int]
@@ -964,6 +964,8 @@ class ClientHello(_message.Message):
     LAST_SETTLED_FIELD_NUMBER: _ClassVar[int]
     OUTPUT_OFFER_FIELD_NUMBER: _ClassVar[int]
     READINESS_FIELD_NUMBER: _ClassVar[int]
+    UPLOAD_LIMIT_FIELD_NUMBER: _ClassVar[int]
+    DOWNLOAD_LIMIT_FIELD_NUMBER: _ClassVar[int]
     protocol: ProtocolRange
     held: _containers.RepeatedScalarFieldContainer[bytes]
     receiving: TransferPosition
@@ -974,7 +976,9 @@ class ClientHello(_message.Message):
     last_settled: str
     output_offer: OutputOffer
     readiness: StopReadiness
-    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ..., can_pace: _Optional[bool] = ..., last_settled: _Optional[str] = ..., output_offer: _Optional[_Union[OutputOffer, str]] = ..., readiness: _Optional[_Union[StopReadiness, _Mapping]] = ...) -> None: ...
+    upload_limit: int
+    download_limit: int
+    def __init__(self, protocol: _Optional[_Union[ProtocolRange, _Mapping]] = ..., held: _Optional[_Iterable[bytes]] = ..., receiving: _Optional[_Union[TransferPosition, _Mapping]] = ..., warm: _Optional[bool] = ..., knows_differences: _Optional[bool] = ..., reports_positions: _Optional[bool] = ..., can_pace: _Optional[bool] = ..., last_settled: _Optional[str] = ..., output_offer: _Optional[_Union[OutputOffer, str]] = ..., readiness: _Optional[_Union[StopReadiness, _Mapping]] = ..., upload_limit: _Optional[int] = ..., download_limit: _Optional[int] = ...) -> None: ...
 
 class AppOutput(_message.Message):
     __slots__ = ("lines", "left_out", "is_over_limit")

@@ -13,6 +13,9 @@ CHUNK_BYTES = 1024 * 1024
 quarter of this size, a round of 1 MB with two clients took 3 ms more.
 """
 
+FILE_CHUNK_BYTES = 256 * 1024
+"""The bytes of an app or a package in one gRPC message. Edges use it to tell a slow link from a dead one."""
+
 MAX_FRAME_BYTES = 4 * 1024 * 1024
 """The most bytes of one gRPC message, which is gRPC's default for receivers. It has room for four chunks, and
 for a hello with MAX_HELD_ARRAYS digests.

@@ -17,14 +17,15 @@ class TunnelRefused(OSError):
     """The proxy did not open the tunnel. The text has its response."""
 
 
-def connect(address: str, timeout_seconds: float, proxy: str = "") -> socket.socket:
+def connect(address: str, timeout_seconds: float, proxy: str = "", buffer_bytes: int = 0) -> socket.socket:
     """Return a connection to host:port, through the proxy if there is one. Blocks.
 
+    buffer_bytes: the size of its receive buffer; 0 to leave that to the system.
     Raises: OSError.
     """
     if not proxy:
-        return socket.create_connection(addresses.split(address), timeout_seconds)
-    connection = socket.create_connection(proxies.place(proxy), timeout_seconds)
+        return _open(addresses.split(address), timeout_seconds, buffer_bytes)
+    connection = _open(proxies.place(proxy), timeout_seconds, buffer_bytes)
     try:
         connection.sendall(_request(address, proxy))
         answer, deadline = b"", time.monotonic() + timeout_seconds
@@ -41,6 +42,23 @@ def connect(address: str, timeout_seconds: float, proxy: str = "") -> socket.soc
         connection.close()
         raise
     return connection
+
+
+def _open(place: tuple[str, int], timeout_seconds: float, buffer_bytes: int) -> socket.socket:
+    if not buffer_bytes:
+        return socket.create_connection(place, timeout_seconds)
+    failure = OSError(f"{place[0]} has no address")
+    for family, kind, protocol, _, peer in socket.getaddrinfo(*place, type=socket.SOCK_STREAM):
+        try:
+            with socket.socket(family, kind, protocol) as connection:
+                # Only a size that is set before connecting limits the first window.
+                connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, buffer_bytes)
+                connection.settimeout(timeout_seconds)
+                connection.connect(peer)
+                return connection.dup()
+        except OSError as error:
+            failure = error
+    raise failure
 
 
 def _request(address: str, proxy: str) -> bytes:

@@ -31,6 +31,7 @@ spec:
         linkerd.io/inject: disabled
         kubectl.kubernetes.io/default-container: agent
 {{- with merge (dict) (or .Values.podAnnotations dict) (dig "annotations" dict (or .Values.podDefaults dict)) }}{{ toYaml . | nindent 8 }}{{- end }}
+{{- with and .Values.bandwidth (dict "hanse.dev/bandwidth" (toJson .Values.bandwidth)) }}{{ toYaml . | nindent 8 }}{{- end }}
     spec:
       serviceAccountName: hanse-agent
       automountServiceAccountToken: true
@@ -58,6 +59,10 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.name
+        - name: POD_IP
+          valueFrom:
+            fieldRef:
+              fieldPath: status.podIP
         - name: HANSE_AGENT_IMAGE
           value: "{{ .Values.registry }}/edge-agent:{{ .Values.tag | default .Chart.AppVersion }}"
         - name: HANSE_CLIENT_IMAGE
@@ -87,6 +92,9 @@ spec:
           readOnly: true
         - name: proxy
           mountPath: /etc/hanse/proxy
+          readOnly: true
+        - name: bandwidth
+          mountPath: /etc/hanse/bandwidth
           readOnly: true
         - name: state
           mountPath: /var/lib/hanse
@@ -142,6 +150,10 @@ spec:
         secret:
           secretName: hanse-proxy
           defaultMode: 292
+          optional: true
+      - name: bandwidth
+        configMap:
+          name: hanse-bandwidth
           optional: true
       - name: state
         emptyDir:

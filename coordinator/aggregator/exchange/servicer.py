@@ -36,6 +36,7 @@ from federation.wire import codec, denials, frames, outbox, protocol, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from federation.wire import limits as wire_limits
+from federation.wire.bandwidth import announcement, rates
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 import grpc.aio  # isort: skip
@@ -185,12 +186,15 @@ class Exchange(pb_grpc.ExchangeServicer):
         # A reply that an earlier process has received in part marks its message as delivered. Handle it
         # before the hello, which may say that a restarted client needs that message again.
         self._feed(client, list)
+        limit = announcement.read(first.hello)
+        client.chunk_bytes = min(self._chunk_bytes, rates.chunk_bytes(limit) or self._chunk_bytes)
+        self._progress.bandwidth_limits[client.cluster] = limit
         session = client_sessions.Session(
             client,
             context.write,
             self._driver,
             self._traffic[client.cluster],
-            paces=first.hello.can_pace and self._chunk_bytes <= LONGEST_PACED_CHUNK_BYTES,
+            paces=first.hello.can_pace and client.chunk_bytes <= LONGEST_PACED_CHUNK_BYTES,
             short_wait_seconds=self._short_wait_seconds,
         )
         session.traffic.link_up(first.hello)

@@ -12,6 +12,7 @@ from coordinator.aggregator.rounds import events
 from federation.api import training
 from federation.wire import codec, encoders, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
+from federation.wire.bandwidth import announcement, rates
 
 STATUS_SECONDS = 1.0
 """How often the status gets a transfer that is under way."""
@@ -45,11 +46,13 @@ class Traffic:
         self._is_needed, self._show = is_needed, show
         self._link_meter = bandwidth.LinkMeter()
         self._knows_differences = self._reports_positions = False
+        self._limit = rates.Limit()
         self._timer: asyncio.TimerHandle | None = None
         self._is_shown = False
 
     def link_up(self, hello: pb.ClientHello) -> None:
         self._knows_differences, self._reports_positions = hello.knows_differences, hello.reports_positions
+        self._limit = announcement.read(hello)
 
     def link_lost(self) -> None:
         self._link_meter.down.clear()
@@ -108,7 +111,8 @@ class Traffic:
     def _report(self, message_id: str, transfer: events.Transfer | None) -> None:
         if transfer is None:
             return
-        self._driver.on_transfer(self._node, message_id, transfer)
+        upload_seconds = rates.wire_seconds(transfer.total_bytes, self._limit.upload)
+        self._driver.on_transfer(self._node, message_id, transfer, upload_seconds)
         if transfer.is_complete:
             self._update_status()
         elif self._timer is None:

@@ -8,10 +8,10 @@ from typing import Any
 
 from federation.apps import bundle, package_store
 from federation.apps import lock as locks
-from federation.wire import denials
+from federation.wire import denials, limits
 from federation.wire import hanse_pb2 as pb
 
-CHUNK_BYTES = 256 * 1024
+CHUNK_BYTES = limits.FILE_CHUNK_BYTES
 
 
 class Blobs:

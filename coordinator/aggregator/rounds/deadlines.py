@@ -85,7 +85,7 @@ def _describe_delay(message: records.MessageRecord, now: float) -> str:
         return f"{why}, and nothing in the last {now - progress.at:.0f} s"
     needed_seconds = spent_seconds + transfer.seconds_left
     if not is_upload and batch.kind is events.Kind.TRAIN:  # the update is as large as the model
-        needed_seconds += transfer.total_bytes / transfer.bytes_per_second
+        needed_seconds += max(transfer.total_bytes / transfer.bytes_per_second, progress.upload_seconds)
     setting = "a timeout in the app" if is_timeout else "deadlineSeconds"
     addition = "" if is_upload else " plus the app's time"
     return f"{why}; {setting} of {math.ceil(needed_seconds * _RESERVE)}{addition} would have sufficed"

@@ -280,12 +280,16 @@ class Transfer:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class TransferAdvanced:
-    """More of a message, or of its reply, had arrived at the time `at`. It does not move the clock."""
+    """More of a message, or of its reply, had arrived at the time `at`. It does not move the clock.
+
+    upload_seconds: how long the same number of bytes takes under the edge's upload limit; 0 without one.
+    """
 
     message_id: str
     node: int
     transfer: Transfer
     at: float
+    upload_seconds: float = 0.0
 
 
 # -- Time, rules and stop -----------------------------------------------------------------------------------

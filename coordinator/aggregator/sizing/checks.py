@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import dataclasses
 import math
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from coordinator.aggregator.journal import retention
 from federation.api import reasons, sentences
 from federation.wire import limits as wire_limits
+from federation.wire.bandwidth import rates
 
 Reason = reasons.TrainingReason
 
@@ -39,6 +40,8 @@ ASSUMED_ROUNDS = 100
 """How far a forecast looks ahead if the app does not say how many rounds it has."""
 NOTABLE_WIDENING_BYTES = 256 * 1024
 """A model that has grown by less is not worth a warning."""
+DEADLINE_RESERVE = 1.1
+"""Speeds vary, so a suggested deadline is this much longer than the transfers."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -60,6 +63,15 @@ class Limits:
     clients: tuple[ClientLimit, ...] = ()
     work_directory: int | None = None
     server_ephemeral_storage: int | None = None
+
+
+@dataclasses.dataclass(frozen=True, kw_only=True)
+class Links:
+    """The owners' bandwidth limits by cluster, and the time that a round leaves for transfers."""
+
+    limits: Mapping[str, rates.Limit] = dataclasses.field(default_factory=dict)
+    deadline_seconds: float | None = None
+    counts_download: bool = True
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -105,6 +117,7 @@ class Sizes:
     has_finished_round: bool = False
     """A finished round has shown that the model and its replies get through."""
     journal: JournalState = JournalState()
+    links: Links = Links()
 
     @property
     def remaining_rounds(self) -> int:
@@ -126,6 +139,7 @@ def check_sizes(sizes: Sizes, limits: Limits) -> list[Finding]:
     """Return all findings, the most urgent first."""
     return [
         *_check_replies(sizes, limits),
+        *_check_links(sizes),
         *_check_server_memory(sizes, limits),
         *_check_volume(sizes),
         *_check_client_memory(sizes, limits),
@@ -153,6 +167,31 @@ def _check_replies(sizes: Sizes, limits: Limits) -> Iterator[Finding]:
         yield Finding(Reason.MODEL_TOO_LARGE, f"{model}, so the hub would refuse each update. {step}")
     elif exceeds_messages or not sizes.has_finished_round:
         yield Finding(Reason.LIMIT_TOO_LOW, f"{model}, and the hub refuses an update of that size. {step}")
+
+
+def _check_links(sizes: Sizes) -> Iterator[Finding]:
+    links = sizes.links
+    seconds_by_cluster = {
+        cluster: rates.wire_seconds(sizes.model_bytes, limit.upload)
+        + rates.wire_seconds(sizes.model_bytes, limit.download if links.counts_download else 0)
+        for cluster, limit in sorted(links.limits.items())
+    }
+    deadline = links.deadline_seconds or math.inf
+    too_slow = [cluster for cluster, seconds in seconds_by_cluster.items() if seconds > deadline]
+    if not too_slow:
+        return
+    slowest = max(too_slow, key=seconds_by_cluster.__getitem__)
+    seconds = seconds_by_cluster[slowest]
+    transfers = "to receive the model and return" if links.counts_download else "to return"
+    others = f" Also too slow: {sentences.listed([name for name in too_slow if name != slowest])}."
+    yield Finding(
+        Reason.LIMIT_TOO_LOW,
+        f'Under its bandwidth limit ({links.limits[slowest]}), "{slowest}" needs {math.ceil(seconds)} s '
+        f"{transfers} a whole update of {sentences.size(sizes.model_bytes)}, but a round waits only "
+        f"{deadline:g} s. Raise spec.round.deadlineSeconds to at least "
+        f"{math.ceil(seconds * DEADLINE_RESERVE)} plus the app's time, or more if other trainings share the "
+        f"link.{others if len(too_slow) > 1 else ''}",
+    )
 
 
 def _check_volume(sizes: Sizes) -> Iterator[Finding]:

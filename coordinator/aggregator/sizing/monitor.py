@@ -147,6 +147,15 @@ class SizeMonitor:
             is_fedopt=issubclass(self._strategy, _FEDOPT),
             has_finished_round=number > 1,
             journal=self.journal_state,
+            links=self._describe_links(),
+        )
+
+    def _describe_links(self) -> checks.Links:
+        rules = self._progress.rules
+        return checks.Links(
+            limits=dict(self._progress.bandwidth_limits),
+            deadline_seconds=rules.deadline_seconds,
+            counts_download=rules.deadline_from is not training.DeadlineFrom.DOWNLOAD_END,
         )
 
     def _count_widened_bytes(self, model: ArrayRecord) -> int:

@@ -33,7 +33,7 @@ from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import certificates, interceptors
 from federation.trust import identity as identities
-from federation.wire import assignments, capabilities, denials, offered, protocol, served_models
+from federation.wire import assignments, capabilities, denials, limits, offered, protocol, served_models
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from federation.wire.assignment_states import AssignmentState
@@ -45,7 +45,7 @@ Condition = reasons.EdgeClusterCondition
 Reason = reasons.EdgeClusterReason
 OnLog = Callable[[str, str, Sequence[str]], None]
 
-BUNDLE_CHUNK_BYTES = 256 * 1024
+BUNDLE_CHUNK_BYTES = limits.FILE_CHUNK_BYTES
 """Large enough to be fast, and small enough that a heartbeat on the same connection does not wait long."""
 
 MISSED_HEARTBEATS = 3

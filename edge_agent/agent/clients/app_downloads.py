@@ -172,7 +172,7 @@ async def _download(channel: credentials.ReloadingChannel, digest: str) -> bytes
                 call = stub.FetchBundle(hanse_pb2.FetchBundleRequest(digest=digest, offset=len(received)))
                 try:
                     while True:
-                        async with asyncio.timeout(SILENCE_SECONDS):
+                        async with asyncio.timeout(SILENCE_SECONDS + channel.chunk_wait_seconds):
                             chunk = await call.read()
                         if chunk is grpc.aio.EOF:
                             return bytes(received)
@@ -185,7 +185,7 @@ async def _download(channel: credentials.ReloadingChannel, digest: str) -> bytes
                             )
                 finally:
                     call.cancel()
-        except (grpc.aio.AioRpcError, TimeoutError) as error:
+        except (grpc.aio.AioRpcError, OSError) as error:  # TimeoutError is an OSError
             denial = denials.from_rpc_error(error) if isinstance(error, grpc.aio.AioRpcError) else None
             failures += 1
             if denial is not None:
@@ -195,7 +195,9 @@ async def _download(channel: credentials.ReloadingChannel, digest: str) -> bytes
                     may_retry=True,
                 ) from error
             if failures >= TRIES:
-                fault = f"the connection to the hub broke while app {digest} was received"
+                fault = (
+                    f"the connection to the hub at {channel.address} broke while app {digest} was received"
+                )
                 raise BundleNotFetched(
                     reasons.ClusterReason.LINK_LOST,
                     connection_errors.explain_step(connection_errors.Step.TRANSFER, fault),

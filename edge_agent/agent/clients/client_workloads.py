@@ -22,6 +22,7 @@ from federation.api import gpus, package_indexes
 from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
 from federation.wire import addresses, assignments
+from federation.wire.bandwidth import schedule
 
 CONFIG_NAME = "config.json"
 STATE_KEY_NAME = "state.key"
@@ -161,6 +162,7 @@ class ClientSettings:
     """HOST:PORT with which the edge has joined."""
     package_mirrors: tuple[package_indexes.Index, ...] = ()
     package_mirror_fallback: bool = False
+    package_throttle: schedule.Throttle = schedule.UNLIMITED
     runtime_class: str = ""
     """The runtime sets it. It is here so that `setups` notices a change."""
 

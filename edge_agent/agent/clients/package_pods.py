@@ -1,9 +1,9 @@
 """Builds the pod that fetches an app's packages. Pure.
 
 The client's image is the training's choice, so it only lists its packages, in an init container without the
-claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub and
-to the owner's mirrors. It is a pod of its own because the agent's disk is small, and a client must not write
-where other apps read.
+claim and without credentials. The agent's image fetches and unpacks. The pod can connect only to the hub, to
+the owner's mirrors and, under a bandwidth limit, to the agent's schedule. It is a pod of its own because the
+agent's disk is small, and a client must not write where other apps read.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ from federation.apps import layout
 from federation.apps import lock as locks
 from federation.runtime import index_access, interface
 from federation.wire import addresses, assignments
+from federation.wire.bandwidth import schedule
 
 LABELS = kube_objects.labels("packages")
 
@@ -92,6 +93,7 @@ def workload(
         address=addresses.join(hub_host, number),
         server_name=assignment.aggregator_server_name,
         proxy=prepared.proxy,
+        throttle=settings.package_throttle,
         is_complete=assignment.evaluates is not None,
         has_gpu=assignment.has_gpu,
         mirrors=settings.package_mirrors,
@@ -110,6 +112,8 @@ def workload(
         for host, mirror_port in mirror.exits
         for ip in prepared.mirror_ips.get(host, ())
     ]
+    agent = interface.PodDestination(settings.namespace, client_workloads.AGENT_PODS, schedule.PORT)
+    to_agent = [agent] if settings.package_throttle else []
     resolved = {**prepared.mirror_ips, addresses.split(settings.exit_address)[0]: [to.ip for to in exits]}
     host_names = {
         host: ips[0] for host, ips in resolved.items() if ips and ":" not in host and host != ips[0]
@@ -134,7 +138,7 @@ def workload(
                 *index_access.mounts(settings.package_mirrors),
             ),
             secret_directories={client_workloads.CREDENTIALS: dict(prepared.credentials)},
-            egress=(*exits, *to_mirrors, _ROUTER_IN_THIS_CLUSTER),
+            egress=(*exits, *to_mirrors, *to_agent, _ROUTER_IN_THIS_CLUSTER),
             host_names=host_names,
             # The pod uses the clients' nodes, because the claim may be tied to one node.
             node_selector=dict(settings.node_selector),

@@ -24,17 +24,21 @@ from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import interpreter
 from federation.wire import addresses, assignments, proxies
+from federation.wire.bandwidth import schedule
 
 _NAME, _REQUEST_FILE, _IMAGE, _OUTCOME = "packages", "order.json", "image.json", "outcome.json"
 _Reason = reasons.ClusterReason
 
 
 class Environments:
-    def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
+    def __init__(
+        self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings, throttle: schedule.Throttle
+    ) -> None:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings
         self._at = machine_paths.MachinePaths.of(config)
         self._store, self._directory = self._at.packages, self._at.building
+        self._throttle = throttle
         self._turns = environment_turns.Turns()
         self._keys: dict[str, str] = {}
         """The environments that assignments need, by uid."""
@@ -92,6 +96,7 @@ class Environments:
             address=addresses.join(host, number),
             server_name=assignment.aggregator_server_name,
             proxy=proxy,
+            throttle=self._throttle,
             mirrors=self._machine.package_mirrors,
             mirror_secrets=self._at.owner / "indexes",
             falls_back=self._machine.package_mirror_fallback,
@@ -104,6 +109,7 @@ class Environments:
         processes.make_private_directory(self._store)
         image = image_probe.Image.here().model_dump_json().encode()
         logins = [request.mirror_secrets] if request.mirror_secrets.is_dir() else []
+        sockets = [pathlib.Path(self._throttle.socket_path)] if self._throttle else []
         return interface.Workload(
             name=_NAME,
             argv=interpreter.command("edge_agent.packages", _REQUEST_FILE, python=sys.executable),
@@ -115,7 +121,7 @@ class Environments:
                 _OUTCOME: b"",
             },
             sandbox=interface.Sandbox(
-                (request.credentials, *logins),
+                (request.credentials, *logins, *sockets),
                 (self._store, request.termination_log),
                 has_network=True,
                 has_file_locks=True,

@@ -39,6 +39,7 @@ from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from federation.wire import assignments
+from federation.wire.bandwidth import schedule
 
 _log = logs.get_logger(__name__)
 
@@ -48,7 +49,12 @@ KEPT_LOG_DAYS = 7
 class MachineBackend(process_backend.ProcessBackend):
     bundle_store: app_downloads.Archives
 
-    def __init__(self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings) -> None:
+    def __init__(
+        self,
+        config: configs.AgentConfig,
+        settings: sandboxes.SandboxSettings,
+        throttle: schedule.Throttle = schedule.UNLIMITED,
+    ) -> None:
         self._at = at = machine_paths.MachinePaths.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)
         self.rules = owner_rules.Rules(at)
@@ -74,7 +80,7 @@ class MachineBackend(process_backend.ProcessBackend):
         self.disk_problem = ""
         self.file_problems: dict[str, str] = {}
         """What the last start of a client has found among the files of a dataset."""
-        self._environments = environments.Environments(config, settings)
+        self._environments = environments.Environments(config, settings, throttle)
         self.data_watch = data_watch.DataWatch()
         self._declared = owner_files.Resources()
         self._declaring = asyncio.Lock()

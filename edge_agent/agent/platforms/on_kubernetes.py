@@ -15,8 +15,8 @@ import pathlib
 import random
 from collections.abc import Callable, Sequence
 
+from edge_agent.agent import bandwidth, credentials, membership
 from edge_agent.agent import config as configs
-from edge_agent.agent import credentials, membership
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.clients import client_workloads, environments, kept_logs, state_claims
 from edge_agent.agent.datasets import bucket_claims
@@ -40,6 +40,7 @@ from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
 from federation.wire import addresses, denials, proxies
+from federation.wire.bandwidth import schedule
 
 _log = logs.get_logger(__name__)
 
@@ -78,11 +79,13 @@ async def run(
     try:
         # Clients and aggregators work without the API server. `patient` retries for ever, for calls that have
         # to succeed. `api` gives up after a while, for callers that report the error or have other work.
-        async with await _connect(kubernetes, math.inf) as patient, await _connect(kubernetes) as api:
-            await tasks.together(
-                _run(config, kubernetes, paths, patient, api, leaving, evicted, now),
-                _until_stopped(kubernetes, paths, api, stop, leaving, evicted),
-            )
+        # The gate needs the schedule even while a restarted agent waits for the API server.
+        with bandwidth.share(config) as throttle:
+            async with await _connect(kubernetes, math.inf) as patient, await _connect(kubernetes) as api:
+                await tasks.together(
+                    _run(config, kubernetes, paths, patient, api, leaving, evicted, now, throttle),
+                    _until_stopped(kubernetes, paths, api, stop, leaving, evicted),
+                )
     except links.PermanentlyDeniedError as error:
         if not departure.has_left(error, leaving):
             raise
@@ -148,6 +151,7 @@ async def _run(
     leaving: asyncio.Event,
     evicted: asyncio.Event,
     now: Callable[[], dt.datetime],
+    throttle: schedule.Throttle,
 ) -> None:
     tolerations = runtime_pods.leaving_lost_nodes(
         [toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations]
@@ -201,6 +205,7 @@ async def _run(
         package_mirrors=kubernetes.package_mirrors,
         package_mirror_fallback=kubernetes.package_mirror_fallback,
         runtime_class=kubernetes.runtime_class,
+        package_throttle=bandwidth.reach_from_pods(throttle, kubernetes.pod_ip),
     )
     claims = _claim_settings(kubernetes)
     servers = (
@@ -245,6 +250,7 @@ async def _run(
         hub_address=hub,
         closed_addresses=settings.closed_addresses,
         proxy=proxy or "",
+        throttle=throttle,
         audit_to_stdout=kubernetes.audit_to_stdout,
         log_level=config.log_level,
     )
@@ -288,6 +294,7 @@ async def _run(
                 leaving=leaving,
                 evicted=evicted,
                 now=now,
+                throttle=throttle,
             ),
         )
     except (credentials.NotEnrolled, links.PermanentlyDeniedError) as error:

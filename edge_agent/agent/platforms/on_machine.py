@@ -15,8 +15,8 @@ import time
 
 import pydantic
 
+from edge_agent.agent import bandwidth, credentials, membership
 from edge_agent.agent import config as configs
-from edge_agent.agent import credentials, membership
 from edge_agent.agent import hub_link as links
 from edge_agent.agent.gate_control import gate_process
 from edge_agent.agent.machine import agent_status, data_checks, disk, machine_capabilities, machine_paths
@@ -32,6 +32,7 @@ from federation.runtime.sandboxes import cgroups
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import durable, tasks, version
 from federation.telemetry import logs
+from federation.wire.bandwidth import schedule
 
 _log = logs.get_logger(__name__)
 
@@ -48,16 +49,18 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
     try:
         for directory in (at.state, at.sockets):
             processes.make_private_directory(directory)
-        with agent_status.as_only_agent(at):
-            await _Machine(config, at).run(stop)
+        with agent_status.as_only_agent(at), bandwidth.share(config) as throttle:
+            await _Machine(config, at, throttle).run(stop)
     except OSError as error:
         raise interface.RuntimeFailure(str(error)) from error
 
 
 class _Machine:
-    def __init__(self, config: configs.AgentConfig, at: machine_paths.MachinePaths) -> None:
+    def __init__(
+        self, config: configs.AgentConfig, at: machine_paths.MachinePaths, throttle: schedule.Throttle
+    ) -> None:
         assert config.machine is not None
-        self._config, self._at = config, at
+        self._config, self._at, self._throttle = config, at, throttle
         cgroup: pathlib.Path | None = None
         try:
             cgroup, self._limits_problem = cgroups.take_over(), ""
@@ -66,7 +69,7 @@ class _Machine:
             _log.warning("trainings with limits for memory or CPU are refused", error=str(error))
         scratch_bytes = int(meta.quantity(config.machine.scratch_size))
         self._settings = sandboxes.SandboxSettings(scratch_bytes, config.machine.most_processes, cgroup)
-        self._backend = machine_backend.MachineBackend(config, self._settings)
+        self._backend = machine_backend.MachineBackend(config, self._settings, throttle)
         self._status = agent_status.AgentStatus(
             version=version.VERSION, python=sys.executable, started_at=time.time()
         )
@@ -89,6 +92,7 @@ class _Machine:
             on_connection_error=lambda text: setattr(self._status, "connection_error", text),
             on_copy=lambda: setattr(self._status, "copy_seen_at", time.time()),
             leaving=self._leaving,
+            throttle=self._throttle,
         )
         try:
             await tasks.together(
@@ -124,7 +128,9 @@ class _Machine:
         """Return None on a full disk. The agent still connects, to learn whose files it may remove."""
         address = f"unix:{self._at.socket}"
         try:
-            gate = await asyncio.to_thread(on_processes.prepare_gate, self._config, self._backend, address)
+            gate = await asyncio.to_thread(
+                on_processes.prepare_gate, self._config, self._backend, address, self._throttle
+            )
         except OSError as error:
             if not durable.is_full(error):
                 raise

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 import asyncio
 
+from edge_agent.agent import bandwidth, membership
 from edge_agent.agent import config as configs
-from edge_agent.agent import membership
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.gate_control import gate_process
 from edge_agent.agent.owner import owner_files, owner_report
@@ -18,6 +18,7 @@ from federation.audit import files as audit_files
 from federation.runtime import processes
 from federation.system import tasks
 from federation.telemetry import logs
+from federation.wire.bandwidth import schedule
 
 _log = logs.get_logger(__name__)
 
@@ -30,12 +31,15 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
             detail="they can read its keys and all data, and use the network; `hanse join --machine` runs "
             "them in a sandbox",
         )
-    with gate_process.reserved_address() as gate_address:
-        await _run(config, gate_address, stop)
+    with gate_process.reserved_address() as gate_address, bandwidth.share(config) as throttle:
+        await _run(config, gate_address, throttle, stop)
 
 
 def prepare_gate(
-    config: configs.AgentConfig, backend: process_backend.ProcessBackend, address: str
+    config: configs.AgentConfig,
+    backend: process_backend.ProcessBackend,
+    address: str,
+    throttle: schedule.Throttle = schedule.UNLIMITED,
 ) -> gate_config.GateConfig:
     """Write the gate's certificate, and return its settings. Raises: OSError."""
     backend.gate.certify_gate()
@@ -45,11 +49,14 @@ def prepare_gate(
         listen_address=address,
         routes_directory=backend.paths.routes,
         state_directory=backend.paths.gate_state,
+        throttle=throttle,
         log_level=config.log_level,
     )
 
 
-async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Event) -> None:
+async def _run(
+    config: configs.AgentConfig, gate_address: str, throttle: schedule.Throttle, stop: asyncio.Event
+) -> None:
     assert config.resource_directory is not None
     paths = client_workloads.AgentPaths(config.state_directory.absolute())
     await asyncio.to_thread(processes.make_private_directory, paths.state_directory)
@@ -73,14 +80,16 @@ async def _run(config: configs.AgentConfig, gate_address: str, stop: asyncio.Eve
         is_simulated=config.is_simulated,
         report=owner_report.Writer(config.owner_report, places) if config.owner_report else None,
     )
-    gate = await asyncio.to_thread(prepare_gate, config, backend, gate_address)
+    gate = await asyncio.to_thread(prepare_gate, config, backend, gate_address, throttle)
     gate_log = config.gate_log or paths.logs / "gate.log"
     # Reading the manifests takes as long as joining, so both run at the same time.
     reading = asyncio.create_task(backend.declared())
     try:
         # The session ends first, so that the hub does not receive the end of these clients as failures.
         await tasks.together(
-            membership.take_part(config, backend), gate_process.run(gate, gate_log), stop.wait()
+            membership.take_part(config, backend, throttle=throttle),
+            gate_process.run(gate, gate_log),
+            stop.wait(),
         )
     finally:
         await asyncio.wait({reading})

@@ -16,6 +16,7 @@ from federation.system import tasks
 from federation.trust import calls
 from federation.wire import codec, frames, limits, outbox, pacing, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire.bandwidth import announcement, rates
 
 
 class HubSide:
@@ -35,7 +36,10 @@ class HubSide:
         on_settled: Callable[[str], Awaitable[None]],
         on_goodbye: Callable[[pb.Goodbye], None],
         takes_messages: bool = True,
+        bandwidth: rates.Limit,
     ) -> None:
+        self._bandwidth = bandwidth
+        self._report_bytes = rates.chunk_bytes(bandwidth) or limits.CHUNK_BYTES
         self._takes_messages = takes_messages
         self._spool, self._greet = spool, greet
         self._redialer = redialing.Redialer(aggregator, spool.directory.parent.name)
@@ -73,7 +77,7 @@ class HubSide:
         )
         self._greet(hello)
         self._greeted_at = time.monotonic()
-        await call.write(frames.serialise(pb.ClientFrame(hello=hello)))
+        await call.write(frames.serialise(pb.ClientFrame(hello=announcement.add_to(hello, self._bandwidth))))
         await tasks.together(self._read(call), self._write(call))
 
     async def _write(self, call: grpc.aio.StreamStreamCall) -> NoReturn:
@@ -134,7 +138,7 @@ class HubSide:
         """More chunks of this message will follow."""
         if self._outbox.downloads():
             self._wake.set()
-        if self._reports_positions and chunk.offset // limits.CHUNK_BYTES < chunk.end // limits.CHUNK_BYTES:
+        if self._reports_positions and chunk.offset // self._report_bytes < chunk.end // self._report_bytes:
             # By bytes and not by time, which an app could influence.
             position = pb.TransferPosition(transfer_id=self._arriving_id, offset=chunk.end)
             self._queue.send(pb.ClientFrame(arrived=position))

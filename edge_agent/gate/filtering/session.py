@@ -102,6 +102,7 @@ class Filtering:
             on_settled=self._close,
             on_goodbye=self._end_clients,
             takes_messages=takes_messages,
+            bandwidth=outlet.bandwidth,
         )
         self._tasks = asyncio.TaskGroup()
         self._answering: dict[str, asyncio.Task[None]] = {}

@@ -13,6 +13,7 @@ tick has no effect on other connections. The agent's session uses no relay.
 Without a limit, none of this runs.
 
 - `rates`: the limit as owners write it, and the sizes and times that follow from it.
+- `announcement`: tells an aggregator the limit.
 - `schedule`: hands out the turns.
 - `relay`: copies the bytes.
 """

@@ -4,9 +4,13 @@ from __future__ import annotations
 
 import dataclasses
 import decimal
+import math
 import pathlib
 import re
-from typing import Final
+from collections.abc import Sequence
+from typing import Any, Final
+
+from federation.wire import keepalive, limits
 
 NONE: Final = "none"
 PATTERN: Final = r"^([0-9]{1,9}(?:\.[0-9]{1,6})?) ?([kKMG])(?:bit|bit/s|bps)?$"
@@ -52,6 +56,13 @@ class Limit:
     def __bool__(self) -> bool:
         return bool(self.upload or self.download)
 
+    @property
+    def lowest(self) -> int:
+        return min(filter(None, (self.upload, self.download)), default=0)
+
+    def of(self, direction: str) -> int:
+        return self.upload if direction == UPLOAD else self.download
+
     def __str__(self) -> str:
         return f"upload {describe(self.upload)}, download {describe(self.download)}"
 
@@ -73,3 +84,51 @@ def read(directory: pathlib.Path) -> Limit:
             raise InvalidRate(f"the bandwidth limit in {path}: {error}") from error
 
     return Limit(read_rate(directory / UPLOAD), read_rate(directory / DOWNLOAD))
+
+
+USED_SHARE: Final = 0.97
+"""The rest of a limit is for the acknowledgements of the other direction, and for the agent's session."""
+PACKET_BYTES, HEADER_BYTES = 1400, 80
+"""What one packet carries, and its headers of TCP, IPv6 and Ethernet."""
+MOST_TRANSFERS: Final = 12
+"""Timeouts allow for this many transfers at once: the ten trainings of an EdgeCluster, an app, packages."""
+
+
+def wire_seconds(payload_bytes: int, bits_per_second: int) -> float:
+    """Return how long these bytes occupy a limited direction, with their headers; 0 without a limit."""
+    if not bits_per_second:
+        return 0.0
+    wire_bytes = payload_bytes + HEADER_BYTES * math.ceil(payload_bytes / PACKET_BYTES)
+    return 8 * wire_bytes / (USED_SHARE * bits_per_second)
+
+
+def bytes_in(seconds: float, bits_per_second: int) -> int:
+    return int(seconds * bits_per_second / 8)
+
+
+def longest_wait_seconds(payload_bytes: int, bits_per_second: int) -> float:
+    """Return how long these bytes may take while all other transfers of the edge compete with them."""
+    return MOST_TRANSFERS * wire_seconds(payload_bytes, bits_per_second)
+
+
+def chunk_bytes(limit: Limit) -> int:
+    """Return the longest chunk for a limited edge, or 0 for any.
+
+    A ping, a confirmation or a cancellation waits behind the chunks that are under way.
+    """
+    return limits.chunk_bytes(max(1, bytes_in(0.25, limit.lowest))) if limit else 0
+
+
+def adapt_options(options: Sequence[tuple[str, Any]], limit: Limit) -> tuple[tuple[str, Any], ...]:
+    """Return the options of a gRPC channel to the hub, adapted to a limit."""
+    if not limit:
+        return tuple(options)
+    # An older hub sends whole chunks, which a ping may have to wait for. Meanwhile, the relay notices a
+    # dead link through TCP's own keepalive.
+    backlog_seconds = longest_wait_seconds(limits.CHUNK_BYTES, limit.lowest)
+    adapted: dict[str, Any] = {**dict(options), **dict(keepalive.options(20, 10 + backlog_seconds))}
+    if limit.download:
+        # What the hub may send ahead waits in its buffers, and so would its pings, which have only 10 s.
+        window_bytes = min(max(bytes_in(0.5, limit.download), 16 * 1024), 8 * 1024**2)
+        adapted |= {"grpc.http2.bdp_probe": 0, "grpc.http2.lookahead_bytes": window_bytes}
+    return tuple(adapted.items())

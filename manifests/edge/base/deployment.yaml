@@ -57,6 +57,10 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
+            - name: POD_IP
+              valueFrom:
+                fieldRef:
+                  fieldPath: status.podIP
             # Fetches datasets out of buckets, in pods of its own.
             - name: HANSE_AGENT_IMAGE
               value: hanse/edge-agent
@@ -84,6 +88,7 @@ spec:
             - {name: config, mountPath: /etc/hanse/config, readOnly: true}
             - {name: join, mountPath: /etc/hanse/join, readOnly: true}
             - {name: proxy, mountPath: /etc/hanse/proxy, readOnly: true}
+            - {name: bandwidth, mountPath: /etc/hanse/bandwidth, readOnly: true}
             - {name: state, mountPath: /var/lib/hanse}
             - {name: tmp, mountPath: /tmp}
             - {name: gate, mountPath: /var/lib/hanse-gate}
@@ -127,6 +132,11 @@ spec:
           secret:
             secretName: hanse-proxy
             defaultMode: 0444
+            optional: true
+        # The keys upload and download, each with a limit such as 2Mbit. The pod reads them when it starts.
+        - name: bandwidth
+          configMap:
+            name: hanse-bandwidth
             optional: true
         - name: state
           emptyDir: {sizeLimit: 1Gi}

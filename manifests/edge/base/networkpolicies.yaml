@@ -58,3 +58,28 @@ spec:
               app.kubernetes.io/component: client
       ports:
         - {protocol: TCP, port: 8444}
+---
+# Under a bandwidth limit, the pod that fetches packages asks the agent for its turns. Otherwise nothing listens on this port.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: hanse-bandwidth
+  namespace: hanse
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: agent
+    app.kubernetes.io/part-of: hanse
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: hanse
+      app.kubernetes.io/component: agent
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: hanse
+              app.kubernetes.io/component: packages
+      ports:
+        - {protocol: TCP, port: 8446}

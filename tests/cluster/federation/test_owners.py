@@ -16,25 +16,18 @@ import pytest
 from hanse.lab import choose
 from hanse.simulation.clusters import federation
 from tests.cluster.federation import conftest, trainings
+from tests.cluster.federation.owner_commands import EDGE, LOAD_IMAGES, run_hanse
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 from tests.fakes import earlier_releases, resources
 from tests.process import federations
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
-EDGE = "plant"
 LOOKS_AROUND = f"""{federations.CLIENT_APP}
 for parent, folders, files in os.walk("/"):
     folders[:] = [name for name in folders if parent != "/" or name not in ("proc", "sys", "usr")]
     assert "of-line-b.csv" not in files, parent
 assert sorted(os.listdir("/data")) == ["of-line-a.csv"]
-"""
-LOAD_IMAGES = """
-import sys
-from hanse.distribution import images
-from hanse.lab import choose
-from hanse.simulation.clusters import engine
-choose.lab(sys.argv[1]).load([images.together(images.build(engine.TARGETS, print))], [sys.argv[2]])
 """
 
 
@@ -42,18 +35,6 @@ choose.lab(sys.argv[1]).load([images.together(images.build(engine.TARGETS, print
 def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
     """The tests join this edge and roll it back, so they have a lab of their own."""
     yield from conftest.federated("owners", (EDGE,), kubectl, joins=False)
-
-
-def run_hanse(
-    clusters: Clusters, *arguments: object, source: Path | None = None
-) -> subprocess.CompletedProcess[str]:
-    """Run a command on the edge, as a script does. source: the checkout of another release."""
-    command = [sys.executable, "-m", "hanse.cli.main", *map(str, arguments)]
-    command += ["--kubeconfig", str(clusters.lab.kubeconfig(EDGE))]
-    environment = os.environ | ({"PYTHONPATH": str(source)} if source else {})
-    return subprocess.run(
-        command, cwd=source, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True
-    )
 
 
 @contextlib.contextmanager

@@ -74,7 +74,9 @@ def test_a_gate_with_a_late_clock_names_it_until_it_connects(edge: gated_edge.Ga
     hold = edge.until_held()
     assert (hold.reason, hold.stops_client) == ("AggregatorUnreachable", False)
     assert "CERTIFICATE_VERIFY_FAILED" in hold.message and "clock" in hold.message
-    assert "127.0.0.1" not in hold.message
+    # gRPC's own text has the address of the next hop, which may be the owner's proxy.
+    assert f"aggregator at {edge.route.aggregator_address}: " in hold.message
+    assert hold.message.count("127.0.0.1") == 1
 
     hub.authority.issue(aggregator).directory(hub.credentials.path)
     edge.train()

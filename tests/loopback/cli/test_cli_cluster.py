@@ -540,6 +540,7 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
         ("Secret", "client-x"), ("ConfigMap", "hanse-agent"), ("Role", "hanse-agent"),
         ("RoleBinding", "hanse-agent"), ("ServiceAccount", "hanse-agent"), ("NetworkPolicy", "hanse-agent"),
         ("NetworkPolicy", "hanse-agent-door"), ("NetworkPolicy", "hanse-gate"), ("Service", "hanse-gate"),
+        ("NetworkPolicy", "hanse-bandwidth"),
     ):  # fmt: skip
         assert cluster.get(kind, name, "learning") is None, name
     assert cluster.is_going("PersistentVolumeClaim", "client-x-state", "learning")

@@ -35,6 +35,7 @@ def test_helm_renders_what_is_compared_with_the_manifests(side: str) -> None:
         ("hub", "door.port=70000", "door.port"),
         ("hub", "door.type=Loadbalancer", "LoadBalancer"),
         ("hub", "resources.door.limit.memory=1Gi", "limit"),
+        ("edge", "bandwidth.upload=2MB", "upload"),
         ("edge", "replicas=2", "replicas"),
         ("edge", r"podLabels.app\.kubernetes\.io/component=client", "component"),
         ("edge", "tag=0.1.0", "--reset-then-reuse-values"),
@@ -78,6 +79,12 @@ def test_pod_defaults_reach_their_config_map_and_the_labels_also_the_own_pods(si
     assert deployment["spec"]["template"]["metadata"]["labels"]["cost-center"] == "42"
     context = deployment["spec"]["template"]["spec"]["securityContext"]
     assert context["seLinuxOptions"] == {"level": defaults.se_linux_options.level} == {"level": "s0:c5"}
+
+
+def test_a_bandwidth_limit_reaches_its_config_map_and_replaces_the_pod() -> None:
+    first, second = (rendered_with("edge", f"bandwidth.upload={rate}") for rate in ("2Mbit", "1.5M"))
+    assert first["ConfigMap", "hanse-bandwidth"]["data"] == {"upload": "2Mbit"}
+    assert first["Deployment", "hanse-agent"] != second["Deployment", "hanse-agent"]
 
 
 def test_the_door_has_the_operators_ports_and_annotations() -> None:

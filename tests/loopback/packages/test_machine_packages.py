@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from edge_agent.agent import config
+from edge_agent.agent import bandwidth, config
 from edge_agent.agent.clients import app_environments
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.platforms import machine_backend
@@ -20,6 +20,7 @@ from federation.apps import bundle, lock_summary
 from federation.runtime.sandboxes import runtime
 from federation.system import tasks
 from federation.wire import assignments
+from federation.wire.bandwidth import schedule
 from tests.fakes import exchange as fakes
 from tests.fakes import sandbox_host
 from tests.loopback.packages import delivered_app as delivery
@@ -39,8 +40,9 @@ print(brought.VERSION, table.stat().st_size, os.access(table.parent, os.W_OK), o
 
 
 @pytest.mark.promise("On a machine, an app gets its locked packages, and sees no other part of the cache")
+@pytest.mark.parametrize("download_limit", ["none", "1Gbit"])
 def test_a_client_gets_its_environment(
-    app: delivery.App, federation: fakes.Federation, tmp_path: Path
+    app: delivery.App, federation: fakes.Federation, tmp_path: Path, download_limit: str
 ) -> None:
     sandbox_host.require_bubblewrap()
     for name in ("run", "data"):
@@ -60,8 +62,11 @@ def test_a_client_gets_its_environment(
         packages=lock_summary.summarize(app.lock),
     )
 
-    async def run() -> None:
-        backend = machine_backend.MachineBackend(settings, runtime.SandboxSettings())
+    (tmp_path / "etc" / "bandwidth").mkdir(parents=True)
+    (tmp_path / "etc" / "bandwidth" / "download").write_text(download_limit)
+
+    async def run(throttle: schedule.Throttle) -> None:
+        backend = machine_backend.MachineBackend(settings, runtime.SandboxSettings(), throttle)
         backend.bundle_store.put(packed.digest, packed.data)
         credentials = federation.credentials_of(fakes.identity("zurich")).path
         shutil.copytree(credentials, backend.paths.client_credentials(assignment), symlinks=True)
@@ -85,4 +90,6 @@ def test_a_client_gets_its_environment(
         ended = await backend.runtime.next_exit()
         assert ended.log_tail == (f"1.0 {len(delivery.TABLE)} False ['environments']",)
 
-    asyncio.run(run())
+    with bandwidth.share(settings) as throttle:
+        assert bool(throttle) == (download_limit != "none")
+        asyncio.run(run(throttle))

@@ -10,6 +10,7 @@ from typing import Any
 
 from tests.fakes import fast_yaml
 
+EMPTY_BY_DEFAULT = ("configmap-hanse-pod-defaults.yaml", "configmap-hanse-bandwidth.yaml")
 Objects = dict[tuple[str, str], dict[str, Any]]
 
 
@@ -28,7 +29,7 @@ def by_hand(chart: pathlib.Path) -> str:
     version = fast_yaml.load((chart / "Chart.yaml").read_text())["appVersion"]
     texts = []
     for template in sorted(chart.glob("templates/*.yaml")):
-        if template.name == "configmap-hanse-pod-defaults.yaml":  # empty with the default values
+        if template.name in EMPTY_BY_DEFAULT:
             continue
         text = template.read_text()
         text = re.sub(r"{{- if [^}]+ }}\n(.*){{- end }}\n", r"\1", text, flags=re.DOTALL)

@@ -14,11 +14,13 @@ from flwr.serverapp.strategy import FedAvg
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.journal import database
+from coordinator.aggregator.rounds import round_rules
 from coordinator.aggregator.sizing import checks, monitor
 from federation.api import training
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 from federation.wire import npy
+from federation.wire.bandwidth import rates
 
 MB, GB, GIB = 10**6, 10**9, 2**30
 DEFAULTS = checks.Limits(message=4 * GIB, update=2 * GIB, work_directory=32 * GIB)
@@ -131,3 +133,41 @@ def test_a_round_that_may_succeed_gets_only_a_warning(
     assert (refusal is not None) == is_refused
     field = "maximumUpdateBytes" if "update" in case else "maximumMessageBytes"
     assert (field in progress.report().size_warning) != is_refused
+
+
+def test_a_limit_that_a_round_cannot_wait_for_is_reported_with_a_deadline_that_would_do() -> None:
+    def describe_links(deadline_seconds: float | None, counts_download: bool = True) -> str:
+        limits = {
+            "free": rates.Limit(),
+            "mill": rates.Limit(upload=1_200_000),
+            "plant": rates.Limit(2 * MB, 2 * MB),
+        }
+        links = checks.Links(
+            limits=limits, deadline_seconds=deadline_seconds, counts_download=counts_download
+        )
+        return describe(model_bytes=20 * MB, links=links)
+
+    # 20 MB are 80 s at 2 Mbit/s, without headers.
+    warning = describe_links(120)
+    assert (
+        '"plant" needs 175 s' in warning and "at least 192 plus" in warning and "too slow: mill." in warning
+    )
+    assert "too slow" not in describe_links(160)
+    assert describe_links(192) == describe_links(None) == ""
+    assert '"mill" needs 146 s to return' in describe_links(120, counts_download=False)
+
+
+def test_the_warning_about_a_limit_follows_the_latest_deadline(tmp_path: Path) -> None:
+    spec = training.FederatedTrainingSpec.model_validate(
+        {"app": {"source": {"path": "app"}}, "dataset": "rows"}
+    )
+    header = pb.MessageHeader(message_type="train")
+    header.records.add(name="arrays").arrays.entries.add(name="0", length_bytes=4 * MB)
+    progress = progress_collector.Collector()
+    progress.bandwidth_limits["plant"] = rates.Limit(download=MB)
+    with contextlib.closing(database.Journal(tmp_path, {})) as journal:
+        sizes = monitor.SizeMonitor(spec, journal, progress)
+        for number, (deadline_seconds, warns) in enumerate(((30, True), (40, False)), 1):
+            progress.rules = round_rules.RoundRules(deadline_seconds=deadline_seconds)
+            assert sizes.check_round(number, [header], ArrayRecord(), clusters=1, is_whole_round=True) is None
+            assert ("bandwidth limit" in progress.report().size_warning) == warns

@@ -137,6 +137,13 @@ UNMEASURED = events.TransferAdvanced("b", 2, events.Transfer(UP, MB, 2 * MB, 0),
             1140,
             "of 137 would have sufficed",
         ),
+        (
+            SENT,
+            {},
+            [events.TransferAdvanced("b", 2, events.Transfer(DOWN, 190 * MB, 200 * MB, 2 * MB), 1099, 805.0)],
+            1100,
+            "deadlineSeconds of 1000 plus the app's time would have sufficed",  # the upload has a lower limit
+        ),
         (AFTER_DOWNLOAD, {}, [moved(DOWN, 0, 1040)], 1100, "and nothing in the last 60 s"),
         (
             AFTER_DOWNLOAD,

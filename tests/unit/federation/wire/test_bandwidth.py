@@ -1,0 +1,129 @@
+"""Rates as owners write them, and the turns that keep an edge within them."""
+
+from __future__ import annotations
+
+import contextlib
+import heapq
+import socket
+import string
+from pathlib import Path
+
+import hypothesis
+import pytest
+from hypothesis import strategies
+
+from federation.wire import hanse_pb2 as pb
+from federation.wire.bandwidth import announcement, rates, relay, schedule
+from tests.fakes import throttles
+
+TWO_MBIT = rates.Limit(2_000_000, 2_000_000)
+
+
+@pytest.mark.parametrize(
+    ("text", "bits_per_second"),
+    [
+        ("2Mbit", 2_000_000),
+        ("2M", 2_000_000),
+        ("1.5 Mbit/s", 1_500_000),
+        ("100kbps", 100_000),
+        ("10Gbit", 10**10),
+        ("none", 0),
+    ],
+)
+def test_parse_reads_bits_per_second(text: str, bits_per_second: int) -> None:
+    assert rates.parse(text) == bits_per_second
+
+
+@pytest.mark.parametrize("text", ["2", "2MB", "2MB/s", "2Mi", "2m", "0M", "99k", "11G", "-2M", "2M\n", ""])
+def test_parse_refuses_other_units_and_rates_out_of_range(text: str) -> None:
+    with pytest.raises(rates.InvalidRate):
+        rates.parse(text)
+
+
+@hypothesis.given(strategies.text(string.digits + ".kKMGbit/ps e²", max_size=12))
+def test_parse_gives_a_usable_rate_or_refuses(text: str) -> None:
+    with contextlib.suppress(rates.InvalidRate):
+        assert 100_000 <= rates.parse(text) <= 10**10
+
+
+def test_read_takes_each_direction_from_its_file_and_fails_closed(tmp_path: Path) -> None:
+    assert not rates.read(tmp_path / "absent")
+    (tmp_path / "download").write_text("2Mbit\n")
+    assert rates.read(tmp_path) == rates.Limit(upload=0, download=2_000_000)
+    (tmp_path / "upload").write_text("2 MB")
+    with pytest.raises(rates.InvalidRate, match="upload"):
+        rates.read(tmp_path)
+
+
+def test_no_limit_changes_no_option_and_no_chunk() -> None:
+    options = (("grpc.keepalive_timeout_ms", 10_000), ("grpc.http2.lookahead_bytes", 8 * 2**20))
+    assert rates.adapt_options(options, rates.Limit()) == options
+    assert rates.chunk_bytes(rates.Limit()) == 0
+    assert rates.longest_wait_seconds(2**20, 0) == 0
+    assert announcement.add_to(pb.ClientHello(warm=True, upload_limit=5), rates.Limit()) == pb.ClientHello(
+        warm=True
+    )
+
+
+@pytest.mark.parametrize("rate", [500_000, 2_000_000, 50_000_000])
+def test_a_ping_of_the_hub_passes_the_data_of_ten_trainings_within_its_ten_seconds(rate: int) -> None:
+    limit = rates.Limit(download=rate)
+    options = dict(rates.adapt_options((("grpc.http2.lookahead_bytes", 8 * 2**20),), limit))
+    ahead_bytes = options["grpc.http2.lookahead_bytes"] + rates.chunk_bytes(limit)
+    assert 10 * 8 * ahead_bytes / rate < 10
+    assert options["grpc.http2.ping_timeout_ms"] / 1000 > 10 * 8 * 2**20 / rate  # behind an older hub's chunk
+
+
+@pytest.mark.parametrize("rate", [100_000, 2_000_000, 10**9])
+@pytest.mark.parametrize("transfers", [1, 5])
+def test_transfers_share_the_limit_equally(rate: int, transfers: int) -> None:
+    timetable, size = schedule.Timetable(rates.Limit(upload=rate)), schedule.turn_bytes(rate)
+    asking, sent = [(0.0, number) for number in range(transfers)], [0] * transfers
+    while asking[0][0] < 60:
+        now, number = heapq.heappop(asking)
+        sent[number] += size
+        heapq.heappush(asking, (max(now, timetable.book(rates.UPLOAD, size, now)) + 1e-4, number))
+    wire_bits = 8 * sum(sent) * 1514 / 1448  # full Ethernet frames with TCP timestamps
+    assert 0.9 < wire_bits / 60 / rate < 1
+    assert max(sent) - min(sent) <= 2 * size
+
+
+def test_an_idle_link_saves_up_no_burst_and_directions_are_apart() -> None:
+    timetable = schedule.Timetable(TWO_MBIT)
+    timetable.book(rates.UPLOAD, 1400, 0.0)
+    immediate = [timetable.book(rates.UPLOAD, 1400, 3600.0) <= 3600.0 for _ in range(1000)]
+    assert 8 * 1500 * sum(immediate) / 8e6 < 0.015  # seconds on a link of 8 Mbit/s
+    assert timetable.book(rates.DOWNLOAD, 1400, 3600.0) <= 3600.0
+
+
+def test_one_request_books_at_most_one_turn() -> None:
+    timetable = schedule.Timetable(TWO_MBIT)
+    timetable.book(rates.UPLOAD, 2**32 - 1, 0.0)
+    assert timetable.book(rates.UPLOAD, 1400, 0.0) < 0.02
+
+
+def test_the_receive_buffer_holds_a_round_trip_and_never_caps_a_high_limit() -> None:
+    assert relay.size_buffer(2_000_000, 0.0) < 10_000
+    assert 25_000 < relay.size_buffer(2_000_000, 0.1) < 50_000
+    assert relay.size_buffer(100_000_000, 0.1) == relay.size_buffer(0, 0.1) == 0
+
+
+@pytest.mark.parametrize("limit", [rates.Limit(upload=10**9), rates.Limit(download=10**9)], ids=str)
+def test_nothing_passes_a_relay_in_a_limited_direction_without_its_schedule(limit: rates.Limit) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as listener, contextlib.ExitStack() as agent:
+        throttle = agent.enter_context(throttles.running(limit))
+        pacing = relay.Relay(throttle, lambda _: socket.create_connection(listener.getsockname()))
+        with schedule.connect_to_path(pacing.path) as local:
+            local.sendall(b"u")
+            hub, _ = listener.accept()
+            with hub:
+                assert hub.recv(1) == b"u"
+                hub.sendall(b"d")
+                assert local.recv(1) == b"d"
+                agent.close()
+                sender, receiver = (local, hub) if limit.upload else (hub, local)
+                sender.sendall(b"x")
+                assert receiver.recv(1) == b""
+        with schedule.connect_to_path(pacing.path) as local:
+            assert local.recv(1) == b""
+        assert isinstance(pacing.failure, relay.ScheduleUnreachable)
