@@ -171,7 +171,7 @@ class Agent:
             self._hub.close()
 
     async def _download_app(self, digest: str) -> bytes:
-        return await app_downloads.verified_download((await self._hub.wait()).channel, digest)
+        return await app_downloads.verified_download((await self._hub.wait()).download_channel, digest)
 
     async def _run_loop(self) -> None:
         loop = asyncio.get_running_loop()
@@ -196,6 +196,7 @@ class Agent:
 
     async def _poll(self) -> None:
         await self._runner.send_logs()
+        self._backend.show_empty_datasets(self._runner.list_empty_datasets())
         await self._owner_view.update(self._settings.now())
         for assignment in self._retention.collect_expired(
             self._lifecycle.assignments(), self._settings.now()

@@ -163,6 +163,9 @@ class Backend(abc.ABC):
     def show_clients(self, uses: Mapping[str, tuple[dataset.ClientUse, ...]]) -> None:
         """Show the owner the clients that are to stop when idle, by the dataset's spec.name."""
 
+    def show_empty_datasets(self, names: frozenset[str]) -> None:
+        """Show the owner the datasets whose folder a client has found missing or empty, by spec.name."""
+
     async def show_use(
         self,
         in_use: Mapping[str, Sequence[str]],

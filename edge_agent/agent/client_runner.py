@@ -69,6 +69,7 @@ class _Client:
     evaluation: assignments.Checked | None = None
     """Its assignment, if it stores a model for a model service."""
     is_starting: bool = False
+    found_no_files: bool = False
     is_unwanted: bool = False
     """A stop waits for its turn, so the start before it must give up."""
 
@@ -268,7 +269,7 @@ class ClientRunner:
 
     async def _download(self, digest: str) -> None:
         hub = await self._hub.wait()
-        await app_downloads.fetch(hub.channel, digest, self._backend.bundle_store)
+        await app_downloads.fetch(hub.download_channel, digest, self._backend.bundle_store)
 
     async def _ensure_environment(self, assignment: assignments.Checked) -> None:
         """Wait for the app's packages. That may take hours, so a stop cancels it."""
@@ -307,6 +308,17 @@ class ClientRunner:
         await self._backend.discard(instruction.assignment)
         failpoints.reach("agent.client-forgotten")
 
+    def list_empty_datasets(self) -> frozenset[str]:
+        """Return the datasets in whose folder a client has found no files, and will look again."""
+        states = self._lifecycle.states()
+        return frozenset(
+            assignment.dataset
+            for assignment in self._lifecycle.assignments()
+            if (client := self._clients.get(assignment.uid)) is not None
+            and client.found_no_files
+            and states[assignment.uid] in (lifecycle.State.RESTARTING, lifecycle.State.RUNNING)
+        )
+
     async def watch(self) -> None:
         """Turn the runtime's events into those of the lifecycle, until cancelled."""
         async for event in self._supervisor.events():
@@ -314,6 +326,7 @@ class ClientRunner:
             if uid is None:
                 continue
             if isinstance(event, interface.Started):
+                self._clients[uid].found_no_files = False
                 _log.info("client started", uid=uid, name=event.name, pid=event.handle)
                 self._enqueue(events.ClientStarted(uid, event.scheduled_seconds_ago))
             elif isinstance(event, interface.Waiting):
@@ -326,6 +339,7 @@ class ClientRunner:
                 self._report_no_start(uid, _parse_reason(event.reason), event.message)
             elif event.failed_check and event.reason in _CHECKED_BEFORE_THE_APP:
                 # The app has not run, so this message may leave even under a `release`.
+                self._clients[uid].found_no_files = event.reason == reasons.ClusterReason.DATASET_UNAVAILABLE
                 self._report_no_start(uid, _parse_reason(event.reason), event.message)
             else:
                 await self._on_client_exited(uid, event)

@@ -34,8 +34,12 @@ async def folders(edge: Installation) -> Findings:
     for spec in await _read_specs(edge):
         if (folder := spec.volume.persistent_volume_claim_folder) is None:
             continue
+        try:
+            state = await _read_state(edge, folder)
+        except findings.NotChecked as error:  # the other folders may be readable
+            yield findings.Finding(findings.Result.SKIPPED, f'dataset "{spec.name}": {error}')
+            continue
         checked.append(spec.name)
-        state = await _read_state(edge, folder)
         if state != "filled":
             yield findings.warning(
                 f'folder "{folder.sub_path}" of dataset "{spec.name}" is {state} in PVC {folder.claim_name}',

@@ -27,6 +27,13 @@ class Volume:
     checksum: str = ""
 
 
+EMPTY_FOLDER = Volume(
+    exists=False,
+    message="the last client found the dataset's folder missing or empty; upload the files with `hanse "
+    "datasets upload --folder`, or fix spec.volume.persistentVolumeClaimFolder.subPath",
+)
+
+
 def fetching(message: str) -> Volume:
     """Return the state of a volume for which trainings wait."""
     return Volume(exists=False, message=message, reason=Reason.FETCHING)

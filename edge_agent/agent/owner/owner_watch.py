@@ -66,6 +66,7 @@ class Owner:
         self._waiting: dict[str, tuple[approvals.ApprovalRequest, ...]] = {}
         self._budgets: Mapping[str, dataset_privacy.PrivacyStatus] = {}
         self._reloaded: Mapping[str, str] = {}
+        self._empty_datasets: frozenset[str] = frozenset()
         self._clients: Mapping[str, tuple[ClientUse, ...]] = {}
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
@@ -101,6 +102,12 @@ class Owner:
     def set_clients(self, uses: Mapping[str, tuple[ClientUse, ...]]) -> None:
         if uses != self._clients:
             self._clients = uses
+            self._statuses_stale.set()
+
+    def set_empty_datasets(self, names: frozenset[str]) -> None:
+        """Only their statuses change. They stay offered, because only the next client can see new files."""
+        if names != self._empty_datasets:
+            self._empty_datasets = names
             self._statuses_stale.set()
 
     def read_state(self) -> owner_events.OwnerState:
@@ -269,6 +276,8 @@ class Owner:
             now, all_written = self._now(), True
             for dataset in self._owned.datasets:
                 volume_state = self._volume_states.get(dataset.name, volume_states.Volume())
+                if volume_state.exists and dataset.spec.name in self._empty_datasets:
+                    volume_state = volume_states.EMPTY_FOLDER
                 used_by = self._in_use.get(dataset.spec.name, ())
                 status = owner_objects.dataset_status(
                     dataset, self._owned, volume_state, used_by, now, connection_error=self._connection_error

@@ -307,6 +307,9 @@ class KubernetesBackend(backends.Backend):
     def show_clients(self, uses: Mapping[str, tuple[ClientUse, ...]]) -> None:
         self._owner.set_clients(uses)
 
+    def show_empty_datasets(self, names: frozenset[str]) -> None:
+        self._owner.set_empty_datasets(names)
+
     async def show_use(
         self,
         in_use: Mapping[str, Sequence[str]],

@@ -1,6 +1,7 @@
 """A folder of a PVC on a real API server: what the owner and the hub learn, and what a rollback does."""
 
 import asyncio
+import types
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,6 +11,7 @@ import yaml
 from edge_agent.agent.owner import owner_objects
 from federation.kube import errors
 from federation.runtime import interface
+from hanse.doctor import dataset_checks
 from hanse.edge import access
 from hanse.edge.reviews import approvals
 from hanse.session.session import Session
@@ -64,6 +66,15 @@ async def test_a_folder_is_reviewed_checked_and_invalid_after_a_rollback(
         while "the folder is empty" not in told:
             told += str(await agent.hub.heard.get())
         assert "DatasetUnavailable" in told and "overlap" not in told
+        unavailable = await cluster.condition("EdgeDataset", "Available", "False")
+        assert "found the dataset's folder missing or empty" in unavailable["message"]
+
+    # Without the agent's image, no pod can look into a folder. Each of them is reported.
+    other = {"name": "other", "volume": {"persistentVolumeClaimFolder": FOLDER | {"claimName": "absent"}}}
+    await cluster.apply("EdgeDataset", "other", "hanse.dev/v1alpha1", spec=other)
+    installation = types.SimpleNamespace(api=api, namespace=namespace)
+    skipped = [item.text async for item in dataset_checks.folders(installation) if item.result == "skipped"]
+    assert [text.partition(":")[0] for text in skipped] == ['dataset "heart-disease"', 'dataset "other"']
 
     older = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path, "crds")
     for _ in range(2):
