@@ -13,6 +13,7 @@ from typing import Any
 
 from tests.bench import (
     added_package,
+    bandwidth_limit,
     edits,
     first_lab,
     gate_cost,
@@ -62,6 +63,7 @@ PARTS = (
     gate_cost.PART,
     sandboxes.PART,
     slow_lines.PART,
+    bandwidth_limit.PART,
     packages.PART,
     torch_packages.PART,
     added_package.PART,

@@ -82,6 +82,13 @@ BY_PART = {
         for two rounds, and the figure counts the rounds until the hub uses that edge's update.
         Each time is the median of three measurements.
     """,
+    "bandwidth": """
+        Two trainings each download and upload a model of 2.5 MB at the same time, through their gates. The
+        link has 8 Mbit/s and a queue of 200 ms in each direction, and consists of network namespaces with
+        the kernel's TCP. Its router counts the bytes on the wire, with all headers. The other traffic is a
+        ping every 20 ms that crosses only this link, while the hub is a further round trip away. Each case
+        measures the idle link first. The part needs root.
+    """,
     "packages": """
         A lab has a hub and one edge. The app brings one small wheel and a file of random bytes. The edge's
         router counts the bytes. A negative figure for memory means that it did not grow.
