@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from coordinator.aggregator.packages import sending
-from federation.apps import bundle, contents, package_store
+from edge_agent.packages import build_request
+from federation.apps import bundle, contents, image_probe, package_store
 from federation.apps import lock as locks
 from tests.fakes import exchange as fakes
 from tests.fakes import wheels
@@ -57,3 +58,21 @@ def federation(app: App, tmp_path: Path) -> Iterator[fakes.Federation]:
     with hub:
         hub.expect("zurich")
         yield hub
+
+
+def order_of(
+    app: App, federation: fakes.Federation, address: str, cluster: str = "zurich"
+) -> build_request.BuildRequest:
+    place = federation.directory
+    image = image_probe.Image.here().model_copy(update={"packages": {"in-the-image": "1.0"}})
+    (place / "image.json").write_text(image.model_dump_json())
+    return build_request.BuildRequest(
+        store=place / "edge",
+        lock=app.directory / locks.FILE,
+        image=place / "image.json",
+        limit_bytes=10**9,
+        credentials=federation.credentials_of(fakes.identity(cluster)).path,
+        address=address,
+        server_name=fakes.SERVER_NAME,
+        termination_log=place / "last-words",
+    )

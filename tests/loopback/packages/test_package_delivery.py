@@ -16,7 +16,7 @@ import pytest
 
 from coordinator.aggregator import config, final_report
 from coordinator.aggregator.packages import preparation, receiver
-from edge_agent.packages import build_request, fetching
+from edge_agent.packages import fetching
 from federation.api import package_indexes
 from federation.apps import bundle, image_probe, layout, package_store
 from federation.apps import lock as locks
@@ -27,30 +27,12 @@ from tests.fakes import disks, http_proxy, package_index, stored_models, wheels
 from tests.fakes import exchange as fakes
 from tests.fakes import hub as fake_hub
 from tests.loopback.packages import delivered_app
-from tests.loopback.packages.delivered_app import TABLE, App
+from tests.loopback.packages.delivered_app import TABLE, App, order_of
 
 app = delivered_app.app
 federation = delivered_app.federation
 
 proxy = fakes.proxy
-
-
-def order_of(
-    app: App, federation: fakes.Federation, address: str, cluster: str = "zurich"
-) -> build_request.BuildRequest:
-    place = federation.directory
-    image = image_probe.Image.here().model_copy(update={"packages": {"in-the-image": "1.0"}})
-    (place / "image.json").write_text(image.model_dump_json())
-    return build_request.BuildRequest(
-        store=place / "edge",
-        lock=app.directory / locks.FILE,
-        image=place / "image.json",
-        limit_bytes=10**9,
-        credentials=federation.credentials_of(fakes.identity(cluster)).path,
-        address=address,
-        server_name=fakes.SERVER_NAME,
-        termination_log=place / "last-words",
-    )
 
 
 def test_an_edge_fetches_what_it_lacks_once_and_resumes_after_a_cut(
