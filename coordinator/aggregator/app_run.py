@@ -172,7 +172,9 @@ class AppRun:
         except loading.StrategyInvalidError as error:
             return endings.describe_invalid_strategy(error)
         except (app_errors.NoResult, app_errors.InvalidProject) as refusal:
-            return ending.describe_early_end(reasons.TrainingReason.SERVER_APP_FAILED, str(refusal))
+            return ending.describe_early_end(
+                reasons.TrainingReason.SERVER_APP_FAILED, str(refusal), remedy=""
+            )
         except SystemExit as exit_call:
             action = (
                 f"called exit({exit_call.code}){tracebacks.describe_argparse(exit_call)} before it returned"

@@ -110,7 +110,7 @@ class Endings:
         which = f"The model of round {self._observer.round}" if self._observer.round else "The first model"
         return f"{which} is kept, since the app sent none after the last replies."
 
-    def describe_early_end(self, reason: str, message: str, remedy: str = "") -> final_report.Finished:
+    def describe_early_end(self, reason: str, message: str, remedy: str) -> final_report.Finished:
         """Return an end that the rounds have caused. If replies were missing, add the ClientApps' errors."""
         causes = self._progress.list_app_failures() if reason in failures.MISSING_REPLIES else []
         errors = tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES])

@@ -5,6 +5,7 @@ import collections
 import json
 import pathlib
 import random
+import re
 
 import pytest
 
@@ -384,3 +385,38 @@ def test_nights_with_drift_noise_and_faults(
     assert bad_versions and len(world.scores) <= nights
     assert world.answering[stuck] == "1" and world.answering[away] != "1"
     assert len(world.downloads) == len(set(world.downloads))
+
+
+def test_the_record_of_a_version_stays_as_long_as_one_edge_serves_it(
+    federation: Federation, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def list_recorded_versions() -> set[str]:
+        records = (await federation.world.api.list("ConfigMap", labels=version_registry.SERVICE_LABEL)).items
+        return set(re.findall(rf"{TEAM}/{TRAINING}/(\d+)", json.dumps(records)))
+
+    monkeypatch.setattr(version_registry, "KEPT_UNUSED", 1)
+    federation.begin("basel", "kiel", "lyon")
+    uids = {
+        record["metadata"]["uid"] for record in federation.run(federation.world.api.list("ConfigMap")).items
+    }
+    for score in (0.91, 0.92, 0.93, 0.94):
+        federation.train(score, lyon=0.1)
+    assert (federation.accepted, federation.world.answering["lyon"]) == ("5", "1")
+    assert federation.run(list_recorded_versions()) == {"1", "4", "5"}
+    assert uids <= {
+        record["metadata"]["uid"] for record in federation.run(federation.world.api.list("ConfigMap")).items
+    }
+
+
+def test_an_evaluation_has_a_signature_that_was_added_after_its_version(federation: Federation) -> None:
+    api = federation.world.api
+    federation.begin("basel")
+    federation.cut_off("basel")
+    federation.train(0.95)
+    federation.run(api.patch("FederatedTraining", TRAINING, TEAM, {"spec": {"signatures": ["{}"]}}))
+    federation.world.edges["basel"].is_broken = True  # so its evaluation stays
+    federation.world.edges["basel"].is_cut_off = False
+    federation.wait()
+    trainings = federation.run(api.list("FederatedTraining")).items
+    (evaluation,) = (training for training in trainings if training["metadata"]["name"] != TRAINING)
+    assert evaluation["spec"]["signatures"] == ["{}"]

@@ -10,6 +10,7 @@ from flwr.common import FitIns, ndarrays_to_parameters
 from flwr.compat.common import recorddict_compat
 
 from edge_agent.client import config
+from federation.flower import arrays as flower_arrays
 from federation.wire import assignments
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
@@ -125,3 +126,34 @@ def test_a_private_reply_is_saved_before_it_leaves_even_without_a_state(federati
             before = set(saved.glob("state-*"))
             assert not edge.ask(RecordDict()).has_error()
             assert set(saved.glob("state-*")) - before
+
+
+LEAVES_A_CYCLE = """
+import gc, weakref
+from flwr.app import ConfigRecord, Message, RecordDict
+from flwr.clientapp import ClientApp
+
+app, earlier = ClientApp(), []
+gc.disable()
+
+class Model:
+    pass
+
+@app.train()
+def answer(message, context):
+    seen = ConfigRecord({"alive": sum(model() is not None for model in earlier)})
+    model = Model()
+    model.itself = model
+    earlier.append(weakref.ref(model))
+    return Message(RecordDict({"arrays": message.content["arrays"], "seen": seen}), reply_to=message)
+"""
+
+
+def test_what_an_app_has_left_of_a_large_message_is_freed_before_the_next(
+    federation: fakes.Federation,
+) -> None:
+    edge = Edge(federation, COMPONENTS, LEAVES_A_CYCLE)
+    with edge.client():
+        for _ in range(3):
+            large = ArrayRecord([np.ones(flower_arrays.SPOOL_FROM_BYTES, np.uint8)])
+            assert edge.ask(RecordDict({"arrays": large}), "train").content["seen"]["alive"] == 0

@@ -223,3 +223,12 @@ async def test_a_changed_share_of_metrics_does_not_raise_the_allowance(tmp_path)
 def test_a_metric_that_a_trainer_omits_adds_nothing():
     question = trainer.Metrics(replies.Reply(), protection().privacy.metrics)
     assert not question.compute_contribution(replies.Reply(claimed_steps=integer_grid.STEPS)).any()
+
+
+async def test_a_gate_adds_the_noise_that_has_become_necessary_since_its_offer(tmp_path):
+    """It has offered three fifths of today's need, and the others cover that. Four fifths are missing."""
+    gate = Gate(tmp_path)
+    needed = gate.step.compute_needed_noise()
+    shared = rules.SharedNoise(messages.Noise(step=needed.step, sigma=0.6 * needed.sigma), 0.0, b"")
+    update = values(await gate.answer(dataclasses.replace(gate.read(size=20_000), shared_noise=shared)))
+    assert update.std() == pytest.approx(0.8 * needed.sigma * needed.step, rel=0.05)

@@ -67,3 +67,23 @@ async def test_following_adds_up_to_the_store_whatever_gaps(writes: list[tuple[s
             await catch_up()
     await catch_up()
     assert mirror == await stored()
+
+
+@pytest.mark.parametrize("selector", [{"fields": "metadata.name=b"}, {"labels": "team=b"}])
+async def test_a_follower_sees_only_the_selected_objects_also_after_its_list(selector: dict) -> None:
+    store = memory.MemoryStore()
+
+    async def apply_all(value: int) -> None:
+        for name in "ab":
+            manifest = cluster(name, value=value)
+            manifest["metadata"]["labels"] = {"team": name}
+            await store.apply(manifest)
+
+    await apply_all(1)
+    changes = object_watch.follow(store, "EdgeCluster", **selector)
+    listed = await anext(changes)
+    assert (await anext(changes)).type == object_watch.LISTED
+    await apply_all(2)
+    changed = await anext(changes)
+    await changes.aclose()
+    assert [change.object["metadata"]["name"] for change in (listed, changed)] == ["b", "b"]
