@@ -2,7 +2,7 @@
 
 `dates_and_units.date` returns the time that the clock showed, to the second. Stored models depend on that, so
 it cannot change, but it is no order: in autumn, 02:10+01:00 comes after 02:50+02:00. This module also reads
-the UTC offset and the fraction of a second, and it knows the basic format of ISO 8601, `20260310T080000Z`.
+the UTC offset and the fraction of a second, and it knows the basic format of ISO 8601, "20260310T080000Z".
 
 A number is ordered by its value, so it can be a Unix time, a spreadsheet's serial date or a count of cycles.
 """
@@ -27,11 +27,12 @@ NO_TIMES: Final = "it has no date and no number; write its times as in 2026-03-1
 MIXED_ZONES: Final = "times without a UTC offset are ordered as if they were in UTC"
 
 _LONGEST_CHARACTERS: Final = 60
+_DAY_SECONDS: Final = 86400
 _EPOCH: Final = dt.datetime.fromisoformat("1970-01-01")
 _BASIC_FORMAT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?(?!\d)", re.IGNORECASE)
 _WITH_CLOCK: Final = re.compile(
     r"(?P<minute>.{6,30}?(?:,? |T)\d\d?:\d\d)(?:(?P<second>:\d\d)(?:[.,](?P<fraction>\d+))?)?"
-    r"(?P<half> ?[AP]M)? ?(?P<zone>Z|UTC|[-+](?:[01]\d|2[0-3])(?::?[0-5]\d){0,2})?",
+    r"(?P<half> ?[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?\d\d){0,2})?",
     re.IGNORECASE,
 )
 _USUAL_CLOCK: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?", re.ASCII)
@@ -146,6 +147,8 @@ def _to_utc(parts: _Parts, spelling: dates_and_units.Spelling) -> tuple[float, f
         return None
     fields = map(int, re.findall(r"\d\d", parts.zone))
     offset_seconds = sum(field * seconds for field, seconds in zip(fields, (3600, 60, 1), strict=False))
+    if offset_seconds >= _DAY_SECONDS:
+        return None
     if parts.zone.startswith("-"):
         offset_seconds = -offset_seconds
     return (clock - _EPOCH).total_seconds() - offset_seconds, float(f"0.{parts.fraction}")

@@ -12,7 +12,12 @@ SIMULATIONS = pathlib.Path(__file__).resolve().parents[3] / "simulations"
 
 @pytest.mark.parametrize(
     ("name", "want_edges", "want_dataset"),
-    [("hospitals", 4, "heart-disease"), ("digits-torch", 10, "digits"), ("clinic-lora", 3, "notes")],
+    [
+        ("hospitals", 4, "heart-disease"),
+        ("digits-torch", 10, "digits"),
+        ("clinic-lora", 3, "notes"),
+        ("sensors", 4, "readings"),
+    ],
 )
 def test_manifests_load_and_fit_together(name: str, want_edges: int, want_dataset: str) -> None:
     """kubectl could read the manifests of the hub and of each edge, and every edge has the requested

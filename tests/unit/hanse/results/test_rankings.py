@@ -178,3 +178,16 @@ def test_pythons_texts_keep_only_the_quotes_that_they_need() -> None:
         '"a: b"',
         "2",
     ]
+
+
+@pytest.mark.promise("A sweep over folds reports their mean, and never the easiest fold")
+@pytest.mark.parametrize("fold", ["fold", "cv-fold", "fold_index"])
+def test_folds_are_averaged_like_seeds(fold: str) -> None:
+    ranking = rankings.rank(seeded(fold, lucky=[0.95, 0.5, 0.5], steady=[0.8, 0.7, 0.9]))
+    assert sweep_files.build_table(ranking)[1] == ["steady", "0.8000 ± 0.1000 (3)"]
+    assert sweep_files.describe_table(ranking).endswith("(number of folds)")
+
+
+@pytest.mark.parametrize("setting", ["folds", "k-fold", "n_fold", "scaffold"])
+def test_a_number_of_folds_is_ranked_like_any_setting(setting: str) -> None:
+    assert not rankings.rank(seeded(setting, steady=[0.8, 0.7])).has_seeds

@@ -43,3 +43,38 @@ def test_files_and_columns_that_are_not_compared_are_named(tmp_path: Path) -> No
         "          1 file *.xlsx at north, south (a workbook with other columns than the other tables)",
         "          1 file *.json at north, south (only CSV, JSON Lines, Parquet and Excel are read)",
     ]
+
+
+def compare_headers(root: Path, **headers_by_edge: list[str]) -> tuple[dict, str]:
+    """Compare edges whose files have these headers, and the same numbers in all columns."""
+    answers = {}
+    for edge, headers in headers_by_edge.items():
+        (root / edge).mkdir()
+        for number, header in enumerate(headers):
+            rows = (",".join([str(row + number)] * len(header.split(","))) for row in range(40))
+            (root / edge / f"{number}.csv").write_text("\n".join([header, *rows]))
+        context = Context(1, 1, {"data": str(root / edge)}, RecordDict(), {"bins": "{}", "file": ""})
+        answers[edge] = histograms.answer(context)
+    result = comparisons.summary("d", comparisons.Comparison({"format": 1, "clusters": answers}))
+    return result, "\n".join(dataset_comparison.lines(result, wide=False))
+
+
+def test_columns_in_another_order_are_pointed_out(tmp_path: Path) -> None:
+    usual = ["flow,heat,rpm"]
+    result, text = compare_headers(tmp_path, east=["rpm,heat,flow"], north=usual, west=usual)
+    assert "order     rpm, flow at east, but flow, rpm at north, west" in text
+    assert text.count("Alike (other column order)") == 2
+    assert {tuple(pair["clusters"]): pair["reorderedColumns"] for pair in result["differences"]} == {
+        ("east", "north"): ["rpm", "flow"],
+        ("east", "west"): ["rpm", "flow"],
+        ("north", "west"): [],
+    }
+
+
+def test_a_missing_column_is_no_other_order(tmp_path: Path) -> None:
+    assert "order" not in compare_headers(tmp_path, east=["flow,rpm"], west=["flow,heat,rpm"])[1]
+
+
+def test_another_order_within_one_edge_is_pointed_out(tmp_path: Path) -> None:
+    _, text = compare_headers(tmp_path, east=["flow,rpm", "rpm,flow"])
+    assert "1.csv at east (its columns are in a different order from the first file's)" in text

@@ -328,3 +328,19 @@ def test_in_short_marks_a_personal_column_of_the_apps_own_list(tmp_path: Path) -
     listed = {"label": "y", "classes": ["a", "b"], "texts": {"surname": ["lind", "berg"]}}
     files = new_app(tmp_path, "sklearn") | {"columns.json": json.dumps(listed).encode()}
     assert "Warning: it may use surname," in " ".join(answer_to(files, {}, {}).summary)
+
+
+@pytest.mark.parametrize(
+    ("run_config", "check", "want"),
+    [
+        ({"time": "Stamp"}, OWNER, "holds out the latest rows by the column stamp"),
+        ({"time": "name"}, OWNER, "does not allow name, so this edge will refuse"),
+        ({"time": "patient"}, OWNER, "identifies the persons, so this edge will refuse"),
+        ({"time": "stamp"}, {"private": True}, "will refuse: run config time cannot be used with a private"),
+        ({"folds": 4, "fold": 2}, OWNER, "holds out fold 2 of the folds 0 to 3"),
+    ],
+)
+def test_a_review_shows_the_time_column_and_the_fold(
+    tmp_path: Path, run_config: dict, check: dict, want: str
+) -> None:
+    assert want in review(new_app(tmp_path, "sklearn"), run_config, check)

@@ -1,0 +1,161 @@
+"""A series in whole simulations: the latest rows, a threshold, an older edge, and unchanged replies."""
+
+from __future__ import annotations
+
+import csv
+import json
+import subprocess
+import sys
+from pathlib import Path
+
+import numpy as np
+import pytest
+from safetensors.numpy import load_file
+
+import hanse
+from hanse import reports
+from hanse.session.session import Session
+from tests.fakes import earlier_releases, studies
+from tests.process import running
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+HOURS, HELD_OUT = 600, 120
+
+
+@pytest.fixture
+def project(tmp_path: Path) -> Path:
+    """Three plants whose files have the newest reading first, with Unix times."""
+    draw, lines = np.random.default_rng(0), ["plant,taken,heat,state"]
+    for plant in ("east", "north", "west"):
+        for hour in reversed(range(HOURS)):
+            heat = round(draw.normal(), 2)
+            is_worn = draw.random() < 1 / (1 + np.exp(2.5 - 1.5 * heat))
+            lines.append(f"{plant},{1773129600 + 3600 * hour},{heat},{'worn' if is_worn else 'fine'}")
+    (tmp_path / "t.csv").write_text("\n".join(lines))
+    return hanse.new(tmp_path / "wear", partition=tmp_path / "t.csv", by="plant", time="taken")
+
+
+@pytest.mark.promise("Under secure aggregation, the counts are those of the latest rows at the threshold")
+def test_the_summary_counts_the_latest_rows_at_the_threshold(project: Path, tmp_path: Path) -> None:
+    words = ("--masks", "--set", "spec.app.runConfig.threshold=0.2", "--keep", tmp_path / "kept")
+    run = running.complete(tmp_path, "simulate", project, *words)
+    assert run.process.returncode == 0, run.diagnostics()
+
+    latest = []
+    for file in project.glob("edges/*/data/data.csv"):
+        latest += list(csv.DictReader(file.read_text().splitlines()))[:HELD_OUT]
+    arrays = load_file(tmp_path / "kept/model.safetensors")
+    mean, spread = json.loads(arrays["columns"].tobytes())["numbers"]["heat"]
+    heats = (np.array([float(row["heat"]) for row in latest]) - mean) / spread
+    alarms = 1 / (1 + np.exp(-arrays["coef"][0, 0] * heats - arrays["intercept"][0])) >= 0.2
+    are_worn = np.array([row["state"] == "worn" for row in latest])
+    counts = (
+        f"{(alarms & are_worn).sum()} of {are_worn.sum()} rows of the class worn, with "
+        f"{(alarms & ~are_worn).sum()} false alarms"
+    )
+    assert counts in run.stdout and "average precision" in run.stdout
+    assert "unchanged" not in run.stdout
+    report = reports.write(Session(), tmp_path / "kept", None, alone=False, copies=None, federation=None)
+    assert counts in report.summary and "95 % interval" in report.summary
+    assert "95 % intervals: from blocks of time" in report.path.read_text()
+
+
+ASK_AN_EDGE = """
+import json, sys
+sys.path.insert(0, sys.argv[1])
+from flwr.app import Context, Message, RecordDict
+from federation.flower import host
+from tabular import client_app, serve
+host.prepare_process(1, 1, home=__import__("pathlib").Path(sys.argv[2]).parent)
+config = json.loads(sys.argv[3])
+context = Context(1, 1, {"data": sys.argv[2]}, RecordDict(), config)
+for kind in sys.argv[4:]:
+    try:
+        if kind == "serve":
+            serve.load({}, config)
+        print(*client_app.app(Message(RecordDict(), 1, kind), context).content)
+    except ValueError as error:
+        print(error)
+"""
+
+
+@pytest.mark.promise("An edge of 0.10.0 asks for an upgrade instead of holding out rows at random")
+def test_an_older_edge_runs_a_new_app_only_without_the_settings(project: Path, tmp_path: Path) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path, "federation")
+
+    def ask(config: dict, *kinds: str) -> list[str]:
+        words = [project / "app", project / "edges/east/data", json.dumps(config), *kinds]
+        ended = subprocess.run(
+            [sys.executable, "-c", ASK_AN_EDGE, *words], cwd=old, capture_output=True, text=True
+        )
+        assert ended.returncode == 0, ended.stderr
+        return ended.stdout.splitlines()
+
+    assert ask({"time": "", "threshold": 0.0, "folds": 0, "fold": 0}, "query") == ["summary"]
+    answers = ask({"time": "taken"}, "query", "train", "evaluate", "query.scores", "serve")
+    assert [answer.endswith("ask its owner to upgrade") for answer in answers] == [True] * 5
+
+
+@pytest.mark.promise("A training warns about an edge that keeps returning the model unchanged")
+def test_only_the_edge_that_returns_the_model_unchanged_gets_a_warning(tmp_path: Path) -> None:
+    project = hanse.new(tmp_path / "slip")
+    with (project / "app/starter/client_app.py").open("a") as module:
+        module.write(
+            "\n\ndef slip(message, context, call_app):\n"
+            "    reply = call_app(message, context)\n"
+            "    if 'arrays' in reply.content and reply.content['metrics']['num-examples'] > 110:\n"
+            "        reply.content['arrays'] = message.content['arrays']\n"
+            "    return reply\n\n\n"
+            "app._mods.append(slip)\n"
+        )
+
+    run = running.simulate(tmp_path, project, "--pool", "--set", "spec.app.runConfig.num-server-rounds=3")
+
+    warning = "west returned the received arrays unchanged in the last 3 rounds"
+    assert f"Warning: {warning}" in run.report["message"], run.diagnostics()
+    results = Path(run.report["results"])
+    report = reports.write(Session(), results, None, alone=False, copies=None, federation=None)
+    assert warning in report.path.read_text()
+
+
+@pytest.mark.full
+@pytest.mark.promise(
+    "A project of 0.10.0 keeps its model and figures, and so does a new one without the settings"
+)
+def test_without_the_settings_the_model_is_that_of_the_last_release(project: Path, tmp_path: Path) -> None:
+    old = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path)
+    words = ["--partition", str(tmp_path / "t.csv"), "--by", "plant"]
+    for command in (
+        ["new", str(tmp_path / "old"), *words],
+        ["simulate", str(tmp_path / "old"), "--keep", str(tmp_path / "was")],
+    ):
+        subprocess.run([sys.executable, "-m", "hanse.cli.main", *command], cwd=old, check=True)
+    before = json.loads((tmp_path / "was/card.json").read_text())
+
+    for directory in (
+        tmp_path / "old",
+        hanse.new(tmp_path / "new", partition=tmp_path / "t.csv", by="plant"),
+    ):
+        card = json.loads(
+            Path(running.simulate(tmp_path, directory).report["results"], "card.json").read_text()
+        )
+        assert (card["sha256"], card["metrics"]) == (before["sha256"], before["metrics"])
+
+
+@pytest.mark.full
+def test_a_killed_aggregator_keeps_the_settings(project: Path, tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("HANSE_SNAPSHOT_RULE", "rounds=1,replies_bytes=0")
+    cards = []
+    for drill in ((), ("--drill", "aggregator@3")):
+        run = running.simulate(tmp_path, project, "--set", "spec.app.runConfig.threshold=0.2", *drill)
+        cards.append(json.loads(Path(run.report["results"], "card.json").read_text()))
+    assert cards[0]["sha256"] == cards[1]["sha256"] and cards[0]["metrics"] == cards[1]["metrics"]
+
+
+@pytest.mark.full
+@pytest.mark.conformance
+@pytest.mark.parametrize("options", [(), ("--masks",)])
+def test_counts_and_errors_equal_those_of_scikit_learn(options: tuple[str, ...]) -> None:
+    ended = studies.run(studies.ROOT, "tools.real_tables.validation", *options)
+    assert ended.stdout.count("agrees") == 4, ended.stdout + ended.stderr
