@@ -119,6 +119,7 @@ def compare(place: Path, label: str, settings: dict, *, has_masks: bool) -> None
 
 
 if __name__ == "__main__":
-    for label, settings in CASES:
-        with tempfile.TemporaryDirectory() as directory:
-            compare(Path(directory), label, settings, has_masks="--masks" in sys.argv)
+    with commands.one_fork_server():
+        for label, settings in CASES:
+            with tempfile.TemporaryDirectory() as directory:
+                compare(Path(directory), label, settings, has_masks="--masks" in sys.argv)

@@ -14,7 +14,7 @@ def main(grid: Grid, context: Context) -> None:
     """Average the sites' models, weighted by their numbers of windows."""
     config = context.run_config
     forecaster = model.Forecaster(config["window"], config["horizon"])
-    FedAvg().start(
+    FedAvg(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1).start(
         grid=grid,
         initial_arrays=ArrayRecord(forecaster.state_dict()),
         num_rounds=config["num-server-rounds"],

@@ -36,9 +36,12 @@ def project(tmp_path: Path) -> Path:
     return hanse.new(tmp_path / "wear", partition=tmp_path / "t.csv", by="plant", time="taken")
 
 
-@pytest.mark.promise("Under secure aggregation, the counts are those of the latest rows at the threshold")
-def test_the_summary_counts_the_latest_rows_at_the_threshold(project: Path, tmp_path: Path) -> None:
-    words = ("--masks", "--set", "spec.app.runConfig.threshold=0.2", "--keep", tmp_path / "kept")
+@pytest.mark.promise("The summary has the counts of the latest rows at the threshold")
+@pytest.mark.parametrize("mode", ["--pool", pytest.param("--masks", marks=pytest.mark.full)])
+def test_the_summary_counts_the_latest_rows_at_the_threshold(
+    project: Path, tmp_path: Path, mode: str
+) -> None:
+    words = (mode, "--set", "spec.app.runConfig.threshold=0.2", "--keep", tmp_path / "kept")
     run = running.complete(tmp_path, "simulate", project, *words)
     assert run.process.returncode == 0, run.diagnostics()
 
@@ -62,12 +65,12 @@ def test_the_summary_counts_the_latest_rows_at_the_threshold(project: Path, tmp_
 
 
 ASK_AN_EDGE = """
-import json, sys
+import json, pathlib, sys
 sys.path.insert(0, sys.argv[1])
 from flwr.app import Context, Message, RecordDict
 from federation.flower import host
 from tabular import client_app, serve
-host.prepare_process(1, 1, home=__import__("pathlib").Path(sys.argv[2]).parent)
+host.prepare_process(1, 1, home=pathlib.Path(sys.argv[2]).parent)
 config = json.loads(sys.argv[3])
 context = Context(1, 1, {"data": sys.argv[2]}, RecordDict(), config)
 for kind in sys.argv[4:]:
@@ -100,15 +103,9 @@ def test_an_older_edge_runs_a_new_app_only_without_the_settings(project: Path, t
 @pytest.mark.promise("A training warns about an edge that keeps returning the model unchanged")
 def test_only_the_edge_that_returns_the_model_unchanged_gets_a_warning(tmp_path: Path) -> None:
     project = hanse.new(tmp_path / "slip")
-    with (project / "app/starter/client_app.py").open("a") as module:
-        module.write(
-            "\n\ndef slip(message, context, call_app):\n"
-            "    reply = call_app(message, context)\n"
-            "    if 'arrays' in reply.content and reply.content['metrics']['num-examples'] > 110:\n"
-            "        reply.content['arrays'] = message.content['arrays']\n"
-            "    return reply\n\n\n"
-            "app._mods.append(slip)\n"
-        )
+    module = project / "app/starter/client_app.py"
+    slip = "in (received if len(targets) == 150 else trained).items()"  # only west has 150 rows
+    module.write_text(module.read_text().replace("in trained.items()", slip))
 
     run = running.simulate(tmp_path, project, "--pool", "--set", "spec.app.runConfig.num-server-rounds=3")
 
@@ -123,6 +120,7 @@ def test_only_the_edge_that_returns_the_model_unchanged_gets_a_warning(tmp_path:
 @pytest.mark.promise(
     "A project of 0.10.0 keeps its model and figures, and so does a new one without the settings"
 )
+@pytest.mark.release
 def test_without_the_settings_the_model_is_that_of_the_last_release(project: Path, tmp_path: Path) -> None:
     old = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path)
     words = ["--partition", str(tmp_path / "t.csv"), "--by", "plant"]
