@@ -59,6 +59,7 @@ nav:
           - Model reports: guide/report.md
           - Serve a model: guide/serving.md
           - Retrain every night: guide/nightly.md
+          - Forecast sensor readings: guide/sensors.md
           - Python SDK: guide/python.md
   - Join as an edge:
       - 1. Join a federation: edge/join.md
