@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import io
 import json
 import os
@@ -84,6 +85,9 @@ async def test_an_owner_reviews_approves_rejects_and_withdraws(
         await waits_with_code(cluster, agent.hub.app.digest)
         with pytest.raises(Refused, match="review it again"):
             await asyncio.to_thread(edge.approve, NAME, request=first["request"])
+        for outdated in (edge.review, functools.partial(edge.reject, reason="No.")):
+            with pytest.raises(Refused, match="review it again"):
+                await asyncio.to_thread(outdated, NAME, request=first["request"])
         shown = await approve(NAME, "--show")
         print(shown)
         assert "\n  +# a note\n  +send(rows)\n" in shown

@@ -7,6 +7,7 @@ import pathlib
 
 import pytest
 
+import hanse
 from federation.kube import client, errors
 from tests.fakes import controlplane
 from tests.fakes.terminal import Terminal
@@ -51,6 +52,16 @@ def test_files_are_copied_into_a_claim(
     into_folder = cluster.hanse(*command, "--folder", "lines/a/")
     assert into_folder.stdout.startswith("2 files copied into folder lines/a/ of PVC heart")
     assert (node.claim / "lines" / "a" / "rows.csv").read_text() == "1,3"
+    (source / "rows.csv").write_text("1,4")
+    labels = {"labels": {"app": "agent"}}
+    template = {"metadata": labels, "spec": {"containers": [{"name": "agent", "image": "python:3"}]}}
+    spec = {"replicas": 0, "selector": {"matchLabels": labels["labels"]}, "template": template}
+    metadata = {"name": "hanse-agent", "namespace": NAMESPACE}
+    cluster.put({"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata, "spec": spec})
+    edge = hanse.Edge(control_plane.kubeconfig, namespace=NAMESPACE)
+    assert edge.upload(source / "rows.csv", "heart", replace=True, folder="lines/a") == ["lines/a/rows.csv"]
+    assert [(node.claim / name).read_text() for name in ("lines/a/rows.csv", "rows.csv")] == ["1,4", "1,3"]
+    cluster.do(lambda api: api.delete("Deployment", "hanse-agent", NAMESPACE))
     for outside in ("../a", "/etc", "a/../..", "a" * 1025):
         refused = cluster.hanse(*command, "--folder", outside)
         assert refused.exit_code == 2 and "folder" in refused.stderr

@@ -204,3 +204,32 @@ def test_a_sweep_over_partitions_continues_without_its_completed_runs(tmp_path: 
     assert "| 0.300 | 0.200 |" in Path(second["tables"][0]).read_text() and Path(second["picture"]).exists()
     compared = hanse("runs", "compare", *(run["run"] for run in second["runs"])).report
     assert compared["settings"]["partition.edges"] == [2, 3]
+
+
+CELL_WITH_ARGUMENTS = """
+import hanse
+
+shared = {"edges": 2, "offline": True, "pool": True, "note": "why", "tags": ["mine"], "quiet": True}
+shared |= {"rounds": 7, "settings": {"fraction-evaluate": 0.5}}
+single = hanse.simulate("../study", name="single", **shared)
+(swept,) = hanse.sweep("../study", {"wait-for": [2]}, name="swept", parallel=1, **shared)
+for name, run in {"single": single, "swept": swept}.items():
+    assert (run.settings["fraction-evaluate"], run.settings["num-server-rounds"]) == (0.5, 7)
+    assert name in run.name and "mine" in run.tags and run.note == "why"
+    assert len({row["cluster"] for row in run.clusters()}) == 2
+    assert list(run.directory.glob("logs/pool-*"))
+"""
+NEEDS_TO_BE_OFFLINE = "import os; assert os.environ['HF_HUB_OFFLINE'] == '1'\n"
+
+
+def test_each_argument_of_a_simulation_and_of_a_sweep_has_its_effect(tmp_path: Path, start: Starter) -> None:
+    files = federations.SimulationFiles(
+        federations.honest(1), ONE_EDGE, federations.SERVER_APP + NEEDS_TO_BE_OFFLINE
+    )
+    study = files.write(tmp_path / "study")
+    with (study / "app/pyproject.toml").open("a") as project:
+        project.write("num-server-rounds = 1\n")
+    (tmp_path / "cell.py").write_text(CELL_WITH_ARGUMENTS)
+    kernel = start(tmp_path / "cell.py", module=CELLS)
+    assert kernel.wait() == 0, kernel.diagnostics()
+    assert "round 1" not in kernel.stderr

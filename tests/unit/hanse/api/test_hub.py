@@ -8,9 +8,12 @@ import pytest
 
 import hanse
 from coordinator.operator.enrollment import authority
+from coordinator.operator.planning import runs
+from federation.api import training
 from federation.kube import client, errors
 from hanse.installed import bundled
-from tests.fakes import controlplane
+from tests.fakes import controlplane, terminal
+from tests.loopback.agent import join_steps
 
 pytestmark = pytest.mark.controlplane
 
@@ -127,3 +130,80 @@ def test_a_token_is_created_listed_and_revoked(control_plane, request_api):
     edge.leave()
     with pytest.raises(errors.NotFound):
         request_api("get", "Deployment", "hanse-agent", "python-edge")
+
+
+@pytest.mark.parametrize(("kind", "method"), [(hanse.Hub, "clusters"), (hanse.Edge, "halt")])
+def test_a_context_is_chosen_by_its_name(control_plane, kind, method):
+    with pytest.raises(hanse.Error, match="elsewhere"):
+        getattr(kind(control_plane.kubeconfig, context="elsewhere"), method)()
+
+
+def test_each_argument_for_a_training_reaches_the_hub(control_plane, request_api, tmp_path, capsys):
+    key = "FederatedTraining", "hospitals", "arguments"
+    hub = hanse.Hub(control_plane.kubeconfig, namespace="arguments")
+    with pytest.raises(hanse.Refused, match=r"absent\.sigstore\.json"):
+        hub.apply(HOSPITALS, signatures=[tmp_path / "absent.sigstore.json"])
+    settings = {"spec.retrainPolicy": "OnChange"}
+    with pytest.raises(hanse.Error, match="after 1 s"):  # no coordinator runs it
+        hub.apply(HOSPITALS, settings=settings, timeout=1, quiet=True)
+    with pytest.raises(hanse.Error, match="after 1 s"):
+        hub.watch("hospitals", timeout="1s", quiet=True)
+    assert capsys.readouterr() == ("", "")
+
+    hanse.Hub(control_plane.kubeconfig, namespace="arguments-2").apply(HOSPITALS, rounds=99, watch=False)
+    assert [run.id for run in hub.runs()] == ["arguments/hospitals"]
+    everywhere = hub.runs(all_namespaces=True, sort="num-server-rounds", reverse=True)
+    assert everywhere[0].id == "arguments-2/hospitals"
+
+    spec = training.read_spec(request_api("get", *key)["spec"])[0]
+    digests = {"specDigest": runs.digest(spec), "fixedSpecDigest": runs.digest_fixed_fields(spec)}
+    ended = {"phase": "Failed", "completedAt": "2027-01-01T02:00:00Z", "observedGeneration": 1}
+    request_api("replace_status", *key, ended | digests)
+    with pytest.raises(hanse.Error, match="alarm"):
+        hub.retrain("hospitals", service="alarm", replace_failed=True)
+    with pytest.raises(hanse.Error, match="replace"):
+        hub.retrain("hospitals")
+    assert hub.retrain("hospitals", replace_failed=True).started
+    hanse.Hub(control_plane.kubeconfig).delete("arguments/hospitals", "arguments-2/hospitals")
+
+
+def test_each_argument_of_a_join_reaches_the_edge(control_plane, request_api, capsys):
+    def join(hub: str, **arguments) -> None:
+        invitation = {
+            "token": "hanse_abcdefgh." + "x" * 43,
+            "ca_hash": "sha256:" + hub[0] * 64,
+            "name": "bern",
+        }
+        edge.join(f"{hub}.invalid:443", **invitation, skip_checks=True, timeout=1, quiet=True, **arguments)
+
+    edge = hanse.Edge(control_plane.kubeconfig, namespace="python-options")
+    options = {
+        "registry": "registry.invalid/team",
+        "image_tag": "tag-7",
+        "storage_class": "quick-disks",
+        "proxy": "http://proxy.invalid:3128",
+        "pull_secret": "pull-7",
+    }
+    with pytest.raises(hanse.Failed, match="not connected"):  # no node runs its pod
+        join("a", labels={"region": "alps"}, client_state="claim", **options)
+    assert capsys.readouterr() == ("", "")
+    kinds = "Deployment", "ConfigMap", "PersistentVolumeClaim"
+    installed = json.dumps([request_api("list", kind, "python-options").items for kind in kinds])
+    assert [value for value in (*options.values(), "alps") if value not in installed] == []
+    with pytest.raises(hanse.Refused, match="want claim or pod"):
+        join("a", client_state="disk")
+    join_steps.become_member(terminal.Terminal(control_plane.kubeconfig), "python-options")
+    with pytest.raises(hanse.Refused, match="replace-hub"):
+        join("b")
+    with pytest.raises(hanse.Failed, match="not connected"):
+        join("b", replace_hub=True)
+
+    edge.halt()
+    assert request_api("list", "EdgePolicy", "python-options").items
+    edge.halt(undo=True)
+    assert not request_api("list", "EdgePolicy", "python-options").items
+    with pytest.raises(hanse.Refused, match="absent-rows"):
+        edge.reload("absent-rows")
+    with pytest.raises(hanse.Refused, match="soon"):
+        edge.leave(timeout="soon")
+    edge.leave()
