@@ -62,7 +62,7 @@ async def _before_suspending(training: str) -> Elicit[Answer]:
 
 
 async def _before_resuming(training: str) -> Elicit[Answer]:
-    return Elicit(f"Resume {training[:120]}? Its clients start again on the edges.", Answer)
+    return Elicit(f"Resume {training[:120]}? Its clients restart on the edges.", Answer)
 
 
 def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:

@@ -93,7 +93,7 @@ async def wait_until_running(
 
 def _has_started(pod: client.Object, name: str) -> bool:
     if (pod.get("status") or {}).get("phase") in ("Succeeded", "Failed"):
-        raise Failed(f"Pod {name} ended at once: {pod['status'].get('message', 'see its log')}")
+        raise Failed(f"Pod {name} exited immediately: {pod['status'].get('message', 'see its log')}")
     return is_running(pod)
 
 

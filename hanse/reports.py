@@ -63,7 +63,9 @@ def write(
             "--leave-out, --copies and --federation are for a simulation whose clusters train alone"
         )
     if compare and not alone:
-        raise Refused("--compare trains each cluster alone, and --no-alone forbids that; leave one out")
+        raise Refused(
+            "--compare trains each cluster alone, and --no-alone forbids that; pass only one of them"
+        )
     if timeout is not None and (isinstance(source, Path) or not compare):
         raise Refused("--timeout is for --compare on a hub")
     if copies:
@@ -92,7 +94,7 @@ def write(
     try:
         durable.replace(path, text.encode(errors="replace"))
     except OSError as error:
-        raise Refused(f"{path}: {error.strerror}; name another file with --to") from error
+        raise Refused(f"{path}: {error.strerror}; choose another file with --to") from error
     return Report(path, summary)
 
 

@@ -164,8 +164,8 @@ def _find_obstacle(request: decision.Request, epsilon: float, clip_norm: float) 
         )
     if epsilon < MINIMUM_EPSILON or not 1e-12 <= clip_norm <= 1e12:
         return (
-            f"and needs an epsilon of at least {MINIMUM_EPSILON} and a clipping norm from 1e-12 to 1e12; "
-            "correct spec.privacy.differentialPrivacy or ask its owner"
+            f"and needs an epsilon of at least {MINIMUM_EPSILON} and a clipping norm from 1e-12 to 1e12; fix "
+            "spec.privacy.differentialPrivacy or ask its owner"
         )
     if request.declared_examples is None:
         return "so its replies need a public weight; its owner can set a round spec.declare.examples"

@@ -78,8 +78,8 @@ async def coordinator_container(api: client.Client, hub_namespace: str) -> clien
     deployment = await absent_is_none(api.get("Deployment", COORDINATOR, hub_namespace))
     if deployment is None:
         raise Refused(
-            f"there is no Deployment {COORDINATOR} in {hub_namespace}, which says what image to use; "
-            "name the hub's namespace with --hub-namespace"
+            f"there is no Deployment {COORDINATOR} in {hub_namespace}, which says what image to use; pass "
+            "the hub's namespace with --hub-namespace"
         )
     return dict(deployment["spec"]["template"]["spec"]["containers"][0])
 

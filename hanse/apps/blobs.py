@@ -57,8 +57,8 @@ def _copy_declared(app: Path, file: locks.Blob) -> None:
         cache.store(file.name, cache.chunks_of(app / file.name), file)
     except (FileNotFoundError, cache.OtherContent) as error:
         raise Refused(
-            f"this machine lacks the app's file {bundle.shown(file.name)} as it was locked; use the app's "
-            "directory with that file, and run `hanse app lock` there if it has changed"
+            f"this machine does not have the app's file {bundle.shown(file.name)} as it was locked; use the "
+            "app's directory with that file, and run `hanse app lock` there if it has changed"
         ) from error
 
 
@@ -113,8 +113,8 @@ def _fetch_wheels(
         offered = {wheel.name: wheel for wheel in resolved} | offered
     if absent := [wheel.name for wheel in wheels if wheel.name not in offered]:
         raise Refused(
-            f"the index lacks {sentences.listed(absent, 3)} of the app's lock; name the index that has it in "
-            "pyproject.toml, or run `hanse app lock`"
+            f"the index does not have {sentences.listed(absent, 3)} of the app's lock; specify the index "
+            "that has it in pyproject.toml, or run `hanse app lock`"
         )
     download(session, source, [(offered[wheel.name], wheel) for wheel in wheels], on_arrival)
 

@@ -54,7 +54,7 @@ def explained() -> Iterator[None]:
     except OSError as error:
         if durable.is_full(error):
             raise Refused(
-                f"the disk of {root()} is full; make room, or name another place for caches in XDG_CACHE_HOME"
+                f"the disk of {root()} is full; free some space, or set XDG_CACHE_HOME to another directory"
             ) from error
         raise Refused(f"{error.filename or root()}: {error.strerror or error}") from error
 

@@ -107,5 +107,5 @@ def _cost(app: Path, url: str, failed_url: str = "") -> str:
     setting = f'{needs.CPU_INDEX} = "{failed_url or cpu_builds.PYTORCH_INDEX}"'
     return (
         f"{cost}. {cause}Where you reach it, add {setting} to [tool.hanse] in {file}; Linux without a GPU "
-        "then fetches 0.2 GB in place of 3 GB"
+        "then fetches 0.2 GB instead of 3 GB"
     )

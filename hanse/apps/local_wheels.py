@@ -31,7 +31,7 @@ def follow(app: Path, copy: Path) -> Iterator[str]:
         for quote in "\"'":
             text = text.replace(f"{quote}{path}{quote}".encode(), f"{quote}{moved}{quote}".encode())
         file.write_bytes(text)
-        yield f"{file} names {moved} for its wheels, in place of {path}; that changes the app's digest"
+        yield f"{file} names {moved} for its wheels, instead of {path}; that changes the app's digest"
 
 
 def _paths(setting: object, key: str = "") -> Iterator[str]:

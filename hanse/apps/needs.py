@@ -140,7 +140,7 @@ class TargetEnvironment:
 
 def other_versions(requirements: tuple[Requirement, ...], present: Mapping[str, str]) -> list[str]:
     return [
-        f"{needed.name} {present[needed.name]} in place of {needed.name}{needed.specifier}"
+        f"{needed.name} {present[needed.name]} instead of {needed.name}{needed.specifier}"
         for needed in requirements
         if needed.name in present and not needed.specifier.contains(present[needed.name], prereleases=True)
     ]

@@ -254,7 +254,7 @@ def _about_versions(resolution: _Resolution, earlier: locks.Lock | None) -> Iter
     ]:
         yield (
             f"the lock has the pre-release {sentences.listed(early)}, because no release with wheels fits; "
-            "to take a release, name its version in dependencies"
+            "to use a release, pin its version in dependencies"
         )
 
 

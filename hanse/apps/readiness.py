@@ -136,8 +136,8 @@ def _undeclared_imports(app: Path, files: Mapping[str, bytes], lock: locks.Lock 
     ]
     if lacking:
         yield (
-            f"the app imports {sentences.listed(lacking)}, which Hanse's images lack; add the packages to "
-            f"dependencies in {config.PROJECT_FILE}"
+            f"the app imports {sentences.listed(lacking)}, which Hanse's images do not have; add the "
+            f"packages to dependencies in {config.PROJECT_FILE}"
         )
 
 

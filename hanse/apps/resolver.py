@@ -329,7 +329,7 @@ def _refuse_forced_builds(app: Path) -> None:
             if key.startswith("no-binary") and value:
                 raise Unresolvable(
                     f"{file} sets {key}, so uv would run the code of packages; remove that setting (Hanse "
-                    "builds a package that has no wheel by itself)"
+                    "builds a package that has no wheel automatically)"
                 )
 
 

@@ -19,7 +19,7 @@ def _check_target(path: Path, app: Path) -> None:
         raise Refused(f"--to {path} exists; remove it, or choose another name")
     parents = path.resolve().parents
     if app.resolve() in parents and signature_files.directory_of(app).resolve() not in parents:
-        raise Refused(f"--to {path} would change the app that it signs; leave --to out")
+        raise Refused(f"--to {path} would change the app that it signs; omit --to")
 
 
 def _digest(app: Path) -> str:
@@ -88,7 +88,7 @@ def verify(app: Path, keys: Sequence[Path], signature_paths: Sequence[Path] = ()
     documents = [document for path in paths for document in signature_files.read(path)]
     verified = signatures.verify(digest, documents, key_texts)
     if not documents:
-        problem = f"has no signature in {signature_files.directory_of(app)}; name one with --signature"
+        problem = f"has no signature in {signature_files.directory_of(app)}; pass one with --signature"
     elif not any(signatures.may_be_about(digest, document) for document in documents):
         problem = "has changed since it was signed; have this version signed"
     elif not verified:

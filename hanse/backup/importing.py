@@ -73,7 +73,7 @@ async def plan(
             if not may_restart:
                 raise Refused(
                     f"{key.namespace}/{key.name} continues from its journal on {exporting.title(claim)}, "
-                    "which this cluster lacks; copy the volume first, or add --restart-unfinished"
+                    "which this cluster does not have; copy the volume first, or add --restart-unfinished"
                 )
             restarted.append(key)
     missing = [key for key in exporting.not_included(archive) if await stores.find(session.api, *key) is None]

@@ -20,7 +20,7 @@ from hanse.display import class_metrics, intervals
 NO_EVALUATION: Final = (
     "No evaluation has arrived from it. Its owner's egress policy may withhold all metrics."
 )
-_NO_ROWS: Final = "It has evaluated no row. An edge with few persons holds out none."
+_NO_ROWS: Final = "It has evaluated no row. An edge with few people holds out none."
 
 
 @dataclasses.dataclass(frozen=True)

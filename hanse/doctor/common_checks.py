@@ -100,7 +100,7 @@ async def settings(installation: Installation) -> Findings:
     if mistakes:
         yield findings.failed(
             f"the {side.program} cannot start with this config.json: {findings.some(mistakes)}",
-            f"correct it with {installation.kubectl(f'edit configmap {side.deployment}')}",
+            f"fix it with {installation.kubectl(f'edit configmap {side.deployment}')}",
         )
     yield findings.ok("config.json is valid")
 

@@ -72,7 +72,7 @@ async def _gate(edge: Installation) -> Findings:
             f"its volume has {free_bytes // 2**20} MiB left; when it is full, the gate sends nothing",
             f"enlarge the PVC with {edge.kubectl(f'edit pvc {name}')}",
         )
-    yield findings.ok("it accepts connections, and its audit log is on a volume with room")
+    yield findings.ok("it accepts connections, and its audit log is on a volume with free space")
 
 
 async def _gpus(edge: Installation) -> Findings:

@@ -23,7 +23,7 @@ async def _run(check: common_checks.Check, installation: installations.Installat
     except errors.Forbidden as error:
         findings.append(Finding(Result.SKIPPED, kube_api.sentence(error)))
     except errors.KubernetesError as error:
-        next_step = "correct the other findings, then run this again with -v"
+        next_step = "fix the other findings, then run this again with -v"
         findings.append(Finding(Result.FAILED, kube_api.sentence(error), next_step))
     return findings
 

@@ -86,7 +86,7 @@ async def _address(hub: Installation) -> Findings:
         chain = await asyncio.to_thread(pinning.presented_chain, address, pinning.TIMEOUT_SECONDS)
         bundle.find_pinned(chain, bundle.pin(authority))
     except pinning.HubUnreachable as error:
-        yield findings.failed(str(error), "if edges use another address, name it with --hub HOST:PORT")
+        yield findings.failed(str(error), "if edges use another address, pass it with --hub HOST:PORT")
     except (pinning.HubNotTrusted, bundle.PinNotFound):
         yield findings.failed(
             f"{address} answers without this hub's CA",
@@ -140,8 +140,8 @@ async def _teams(hub: Installation) -> Findings:
         next_step = f"run `{hub.session.command('teams', 'create', name)}`"
         if labels.get(teams.ENFORCE_LABEL) != teams.RESTRICTED:
             yield findings.failed(
-                f"namespace {name} lacks the label {teams.ENFORCE_LABEL}={teams.RESTRICTED}, so its members "
-                "can start a pod that reads the models of other teams",
+                f"namespace {name} is missing the label {teams.ENFORCE_LABEL}={teams.RESTRICTED}, so its "
+                "members can start a pod that reads the models of other teams",
                 next_step,
             )
         elif labels.get(teams.TEAM_LABEL) != "true":

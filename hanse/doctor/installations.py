@@ -137,6 +137,6 @@ async def deployments(api: client.Client, namespace: str) -> list[tuple[Side, cl
     if not installed:
         raise refusal or Refused(
             f"this cluster has neither a hub in namespace {namespace or HUB.namespace} nor an edge in "
-            f"{namespace or EDGE.namespace}; choose another --context, or name the namespace with -n"
+            f"{namespace or EDGE.namespace}; choose another --context, or pass the namespace with -n"
         )
     return installed

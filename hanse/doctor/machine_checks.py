@@ -119,7 +119,7 @@ def _manifests(edge: _Edge) -> Iterator[Finding]:
     datasets = [item.spec for item in resources if isinstance(item, dataset.EdgeDataset)]
     if not policies or not datasets:
         yield warning(
-            f"{at.resources} lacks a dataset or a policy", "run `hanse datasets offer NAME DIRECTORY`"
+            f"{at.resources} is missing a dataset or a policy", "run `hanse datasets offer NAME DIRECTORY`"
         )
     for item in policies:
         for rule in rules.read(item):

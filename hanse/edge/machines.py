@@ -112,7 +112,7 @@ def find(session: Session) -> Machine | None:
     with contextlib.suppress(RuntimeError):  # a container's user may have no home
         machine = in_directory(foreground_directory())
     if is_named and machine is None:
-        raise Refused(f"{VARIABLE} names {foreground_directory()}, which has no edge; correct or unset it")
+        raise Refused(f"{VARIABLE} names {foreground_directory()}, which has no edge; fix or unset it")
     try:
         machine = machine or in_directory(SERVICE_DIRECTORY)
     except NeedsRoot:

@@ -38,8 +38,8 @@ _KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "disclosure", "privacy", "
 _NOTES = {
     "study": "under an egress policy, the hub cannot compare the sites' units",
     "sklearn": (
-        "under an egress policy, the edges take gradient steps in place of Newton's method; the model is "
-        "then near the simulation's only if the edges are alike"
+        "under an egress policy, the edges take gradient steps instead of Newton's method; the model is then "
+        "near the simulation's only if the edges are alike"
     ),
     "xgboost": "trees grow, which no egress policy allows; the rule limits the bytes of a day instead",
 }
@@ -63,7 +63,7 @@ _STEP_FOR_PERSON = """\
 # If a person has several rows, add --person COLUMN. The training's author proposes {person}.
 """
 _STEP_FOR_ROWS = """\
-# Epsilon holds per row. If a person has several rows, add --person COLUMN, and let N count the persons.
+# Epsilon holds per row. If a person has several rows, add --person COLUMN, and count people for N.
 """
 _STEP_FOR_NOISE = (
     "Your choice: add --share-noise to the offer. If all {members} owners do, the model gets {share:.0%} of "

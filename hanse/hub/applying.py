@@ -78,7 +78,6 @@ async def apply(session: Session, manifest: client.Object, *, dry_run: bool = Fa
             ) from error
         if "spec.purpose" in undeclared:
             raise Refused(
-                "this hub is too old for spec.purpose; leave it out, or ask its administrator to upgrade "
-                "Hanse"
+                "this hub is too old for spec.purpose; remove it, or ask its administrator to upgrade Hanse"
             ) from error
         raise

@@ -97,7 +97,7 @@ async def _read_previous(session: Session, training: str, tail: int, on_line: Ca
     lines = (await previous_logs.read(session.api, *kube_api.namespaced(training))).splitlines()
     if not lines:
         await trainings.get(session, training)
-        raise Refused(f"{training} has no log of a try before this one; leave out --previous")
+        raise Refused(f"{training} has no log of a previous attempt; omit --previous")
     for line in lines[-tail:]:
         on_line(line)
 

@@ -56,7 +56,7 @@ def _of_run(directory: Path) -> tuple[list[round_history.Round], str]:
             "metrics of its rounds were kept"
         )
     if not earlier_runs.is_run(directory):
-        raise Refused(f"{directory}: there is no {file.name}; name the directory of a simulation")
+        raise Refused(f"{directory}: there is no {file.name}; pass the directory of a simulation")
     return [], ""
 
 

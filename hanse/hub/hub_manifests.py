@@ -175,8 +175,8 @@ def _complete_service(door: Manifest, options: Options, live: Manifest | None) -
     if options.address:
         if spec["type"] != "NodePort":
             raise Refused(
-                "--address is for a node port; add --node-port, or name a load balancer's host with "
-                "`hanse token create --hub HOST:PORT`"
+                "--address is for a node port; add --node-port, or pass a load balancer's host with `hanse "
+                "token create --hub HOST:PORT`"
             )
         annotations[addresses.EXTERNAL_ANNOTATION] = options.address
     if annotations := {**annotations, **options.service_annotations}:

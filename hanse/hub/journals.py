@@ -43,7 +43,7 @@ def _directory(where: str, keep: Path | None) -> Path | None:
     journals = _below(root) if root.is_dir() else []
     if not where:
         if not journals:
-            raise Refused(f"no journal below {root}/; only a run with --keep leaves one, or name a training")
+            raise Refused(f"no journal below {root}/; only a run with --keep leaves one, or pass a training")
         return max(journals, key=lambda journal: journal.stat().st_mtime)
     named = [journal for journal in journals if where in _names(journal)]
     if named:
@@ -51,7 +51,7 @@ def _directory(where: str, keep: Path | None) -> Path | None:
     if keep is None and len(where.split("/")) == 2 and all(part.strip(".") for part in where.split("/")):
         return None
     raise Refused(
-        f"{where}: no such directory, and no training of this name has a journal below {root}/; name a "
+        f"{where}: no such directory, and no training of this name has a journal below {root}/; pass a "
         "directory, or a training: in a kept run by NAME, NAMESPACE/NAME or uid (--keep DIR), on a cluster "
         "by NAMESPACE/NAME"
     )

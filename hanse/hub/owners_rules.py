@@ -45,7 +45,7 @@ def warnings(
         rules = offer.requirements if offer else ()
         fitting = [rule for rule in rules if not _unmet(rule, training)]
         if why := _why_unable(edge_cluster, training):
-            refusing[f"cannot take part: {why}"].append(name)
+            refusing[f"cannot participate: {why}"].append(name)
         elif rules and not fitting:
             closest = min((_unmet(rule, training) for rule in rules), key=len)
             refusing[f"will refuse by the published rules, which {'; and which '.join(closest)}"].append(name)

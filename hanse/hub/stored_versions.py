@@ -91,7 +91,7 @@ def _chosen(name: str, versions: Sequence[Version], requested: Sequence[str]) ->
     """Return the requested versions, or all. Raises: Refused."""
     names = [model.version for model in versions]
     if not versions:
-        raise Refused(f"{name} has no stored model; if it is in another store, name that with --store")
+        raise Refused(f"{name} has no stored model; if it is in another store, pass that with --store")
     if unknown := [version for version in requested if version not in names]:
         raise Refused(f"{name} has no version {unknown[0]}; it has {sentences.listed(names)}")
     return [model for model in versions if not requested or model.version in requested]

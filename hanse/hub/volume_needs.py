@@ -38,8 +38,9 @@ def describe(
     edge, gpu_edge = (_format(file_bytes + (1 + UNPACKED_FACTOR) * size) for size in (for_cpus, for_gpus))
     with_gpu = f", or {gpu_edge} with a GPU" if gpu_edge != edge else ""
     return (
-        f"the app's packages and files need about {hub} on the hub's PVC (kubernetes.models_size), beside "
-        f"journal and models; each edge needs about {edge} (kubernetes.packages_size){with_gpu}"
+        f"the app's packages and files need about {hub} on the hub's PVC (kubernetes.models_size), in "
+        f"addition to the journal and the models; each edge needs about {edge} "
+        f"(kubernetes.packages_size){with_gpu}"
     )
 
 

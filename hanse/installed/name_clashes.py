@@ -22,8 +22,8 @@ def describe() -> str | None:
         location = _location(name)
         if location is not None and location.resolve() != (bundled.PACKAGES_ROOT / name).resolve():
             return (
-                f"Python finds {location} in place of Hanse's package `{name}`; "
-                "rename it, and start Python or the notebook's kernel again"
+                f"Python finds {location} instead of Hanse's package `{name}`; rename it, and start Python "
+                "or the notebook's kernel again"
             )
     return None
 

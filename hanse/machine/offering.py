@@ -17,7 +17,7 @@ from hanse.edge.datasets import proposals
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
-_HEADER = "# Written by `hanse datasets offer`. The agent follows your changes at once.\n"
+_HEADER = "# Written by `hanse datasets offer`. The agent applies your changes immediately.\n"
 
 
 def offer(session: Session, machine: machines.Machine, proposal: proposals.Proposal, directory: Path) -> Path:

@@ -26,8 +26,8 @@ _MASK_FOLDER = re.compile(
 )
 _MASK_ENDING = re.compile(r"[_-](mask|seg|segmentation)([_-]?\d+)?$", re.IGNORECASE)
 _DICOM_PREAMBLE, _DICOM_MARK = 128, b"DICM"
-_BY_HAND = "leave out --partition, and copy each edge's files into edges/NAME/data of the new directory"
-_OWN_APP = f"write your own app (docs/guide/pytorch-app.md), name it with --app, {_BY_HAND}"
+_BY_HAND = "omit --partition, and copy each edge's files into edges/NAME/data of the new directory"
+_OWN_APP = f"write your own app (docs/guide/pytorch-app.md), pass it with --app, {_BY_HAND}"
 
 
 class Partition:

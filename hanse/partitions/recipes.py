@@ -99,4 +99,4 @@ def load(project: Path) -> Recipe | None:
         problem = error.errors()[0]
         raise SimulationError(f"{path}: {problem['loc'][0]}: {problem['msg']}; correct it") from error
     except (OSError, tomllib.TOMLDecodeError) as error:
-        raise SimulationError(f"{path}: {error}; correct or remove the file") from error
+        raise SimulationError(f"{path}: {error}; fix or remove the file") from error

@@ -49,7 +49,9 @@ class Scheme:
 
     def __post_init__(self) -> None:
         if self.by and self.dirichlet is not None:
-            raise SimulationError("--by and --dirichlet are two ways to divide the rows; leave one out")
+            raise SimulationError(
+                "--by and --dirichlet are two ways to divide the rows; pass only one of them"
+            )
         if self.edges is not None and not 2 <= self.edges <= MAX_EDGES:
             raise SimulationError(f"--edges {self.edges}: want 2 to {MAX_EDGES:,} edges")
         if self.dirichlet is not None and not MIN_ALPHA <= self.dirichlet <= MAX_ALPHA:
@@ -85,12 +87,12 @@ def assign(scheme: Scheme, groups: Indices, values: Sequence[str]) -> tuple[list
         return names, generator.permutation(len(groups)) % edges
     if len(values) < 2:
         raise SimulationError(
-            f"--dirichlet: {scheme.label} has the same value in all rows; name the class with --label"
+            f"--dirichlet: {scheme.label} has the same value in all rows; specify the class with --label"
         )
     if len(values) > min(MAX_CLASSES, len(groups) // 2):
         raise SimulationError(
             f"--dirichlet: {scheme.label} has {len(values):,} different values in {len(groups):,} rows; "
-            f"name a column with up to {MAX_CLASSES:,} classes with --label"
+            f"specify a column with up to {MAX_CLASSES:,} classes with --label"
         )
     return names, _dirichlet(groups, edges, scheme.dirichlet, generator)
 
@@ -144,7 +146,7 @@ def describe_twins(column: str, values: Sequence[str], rows_by_edge: Mapping[str
     return [
         f'{column} is "{values[twin]}" in {rows[twin]:,} row{"" if rows[twin] == 1 else "s"} and '
         f'"{values[original]}" in {rows[original]:,}, which makes the two edges {edges[twin]} and '
-        f"{edges[original]}; if they are one, correct the table, and divide it again"
+        f"{edges[original]}; if they are the same, fix the table, and divide it again"
         for twin, original in _find_twins(values, rows).items()
     ]
 

@@ -72,7 +72,7 @@ class Partition:
     ) -> None:
         if not path.is_file():
             raise SimulationError(
-                f"--partition {path}: no such file; name a CSV, JSON Lines, Parquet or Excel file"
+                f"--partition {path}: no such file; pass a CSV, JSON Lines, Parquet or Excel file"
             )
         if path.stat().st_size > MAX_BYTES:
             raise SimulationError(f"--partition {path}: the limit is {MAX_BYTES >> 30} GiB; use a sample")
@@ -239,7 +239,7 @@ class Partition:
         check = labels.why_no_numbers if task == tasks.REGRESSION else labels.why_no_classes
         if problem := check(self.label):
             raise SimulationError(
-                f"--partition {self._path}: {problem}; correct it, or name another column with --label"
+                f"--partition {self._path}: {problem}; fix it, or choose another column with --label"
             )
         self.task, self.coefficients = task, 1
         if self.task == tasks.CLASSIFICATION and (about_gaps := table.describe_label_gaps()):

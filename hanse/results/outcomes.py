@@ -323,8 +323,8 @@ def removed_at_edges(directory: Path) -> list[str]:
         all_edges = [edge for edges in edges_by_result.values() for edge in edges]
         edges_by_result = {f"{next(iter(edges_by_result))} or another result": all_edges}
     return [
-        f"{sentences.listed(edges)}: {name} of the ClientApp is removed with the run; to keep "
-        "results, name a place in spec.results of the EdgeDataset"
+        f"{sentences.listed(edges)}: {name} of the ClientApp is removed with the run; to keep results, set "
+        "spec.results of the EdgeDataset"
         for name, edges in edges_by_result.items()
     ]
 

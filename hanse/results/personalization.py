@@ -19,7 +19,7 @@ from hanse.display.model_matrix import EvaluatedModel, Rivals
 
 _NEVER_EVALUATES = re.compile(r"\w+\.(train|query|main)\(.*\)")
 """Decorators of Flower. State that only the training reads, as in SCAFFOLD, does not change a figure."""
-_UNFAIR = "A cluster that has not trained a model may lack its personal layers."
+_UNFAIR = "A cluster that has not trained a model may not have its personal layers."
 
 
 def drop_unfair_figures(run: Record, rivals: Rivals) -> Rivals:

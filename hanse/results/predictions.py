@@ -43,7 +43,7 @@ def _app(stored: stored_models.StoredModel, app_path: Path | None, place: Path) 
     if app_path is not None:
         return app_path
     if stored.app is None:
-        raise Refused("the app is not stored with this model; name its directory with --app DIR")
+        raise Refused("the app is not stored with this model; pass its directory with --app DIR")
     directory = place / "app"
     bundle.unpack(stored.app, directory)
     return directory

@@ -80,7 +80,7 @@ def _stored(directory: Path) -> Notes:
     except FileNotFoundError:
         return Notes()
     except (AttributeError, RecursionError, SimulationError, ValueError) as error:
-        raise SimulationError(f"{directory / FILE} is damaged; correct or remove it") from error
+        raise SimulationError(f"{directory / FILE} is damaged; fix or remove it") from error
 
 
 def _line(value: object, label: str, limit: int) -> str:

@@ -119,11 +119,11 @@ def log(session: Session, run: Path, to: str = "") -> dict[str, str]:
     """Like `finish`, for the tracker `to` or the one that the run had. Raises: Refused, Failed."""
     url = to or earlier_runs.read_json(run / FILE).get("url", "")
     if not url:
-        raise Refused(f"{run}: this run was not tracked; name the MLflow server with --to URL")
+        raise Refused(f"{run}: this run was not tracked; pass the MLflow server with --to URL")
     check(url, "--to")
     if not _is_usable(run):
         raise Refused(
-            f"{run}: there is no usable {live_status.FILE} or {REPORT_FILE}; name the results of a simulation"
+            f"{run}: there is no usable {live_status.FILE} or {REPORT_FILE}; pass the results of a simulation"
         )
     result = finish(session, run, url)
     if not result["url"]:

@@ -70,7 +70,7 @@ def _rules(resource: client.Object) -> Iterator[dict[str, Any]]:
         try:
             words = rule_words.describe(policy_api.PolicyRule.model_validate(manifest))
         except ValueError:
-            words = rule_words.Words(("This `hanse` cannot read the rule. Correct it, or upgrade `hanse`.",))
+            words = rule_words.Words(("This `hanse` cannot read the rule. Fix it, or upgrade `hanse`.",))
         if halts.is_halt(resource) and manifest.get("effect") == "Deny":
             waits = (
                 "You have halted the edge, so they wait. `hanse policy stop --all --undo` lets them go on."

@@ -44,7 +44,7 @@ class Stopped(Exception):
     def verdict(self) -> Verdict:
         """A refusal names the next step after a semicolon. Any other failure is a fault."""
         text = str(self)
-        is_refusal = "; " in text and "correct the app" not in text
+        is_refusal = "; " in text and not any(f"{verb} the app" in text for verb in ("correct", "fix"))
         return Verdict(SENTENCE if is_refusal else DIFFERS, text)
 
 

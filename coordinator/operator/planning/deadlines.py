@@ -72,7 +72,9 @@ def _message(training: snapshot.Training, reason: Reason) -> str:
         seconds = spec.pre_running_deadline_seconds
         cause = f"The first round did not begin within spec.preRunningDeadlineSeconds ({seconds})."
     if status.phase == reasons.TrainingPhase.RUNNING:
-        return f"{cause} To continue from its last model, name it in spec.model.from of another training."
+        return (
+            f"{cause} To continue from its last model, reference it in spec.model.from of another training."
+        )
     last_state = status.condition(reasons.CommonCondition.READY).message
     if last_state:
         return f"{cause} Its last state was: {last_state}"

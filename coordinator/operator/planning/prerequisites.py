@@ -129,8 +129,8 @@ def _problem(training: snapshot.Training, name: str, earlier: Mapping[str, Any] 
         return snapshot.Problem(Reason.FIRST_MODEL_UNUSABLE, why)
     if earlier is None:
         why = (
-            f"spec.model.from: there is no training {name} in namespace {training.namespace}. Correct the "
-            "name; the model of a deleted training can be named by its url."
+            f"spec.model.from: there is no training {name} in namespace {training.namespace}. Fix the name, "
+            "or refer to a deleted training's model by its url."
         )
         return snapshot.Problem(Reason.FIRST_MODEL_MISSING, why)
     status, phase = Training(earlier).status, Training(earlier).phase
@@ -176,9 +176,9 @@ class ServerImages:
         """Return the sentence for an image that is not allowed."""
         hub_image = f"the hub's own image ({self.default})" if self.default else "the hub's own image"
         return (
-            f"{programs} of this hub may run {' or '.join([hub_image, *self.allowed])} only; leave {field} "
-            "out, use an allowed one, or ask the hub administrator to add it to "
-            "kubernetes.aggregator_images in the coordinator's configuration."
+            f"{programs} of this hub may run {' or '.join([hub_image, *self.allowed])} only; remove {field}, "
+            "use an allowed one, or ask the hub administrator to add it to kubernetes.aggregator_images in "
+            "the coordinator's configuration."
         )
 
 

@@ -469,18 +469,18 @@ def _make_placed(
 
 
 CLIENT_CONNECTED = frozenset({State.READY, State.TRAINING, State.REPORTED})
-_LINK_BROKE = "Its link to the hub broke; its agent reconnects by itself. If it does not, read its log."
+_LINK_BROKE = "Its link to the hub broke; its agent reconnects automatically. If it does not, read its log."
 _STAYS_AWAY = (
-    "Its agent has not come back: its node or link is down, or it lacks the hub's new address. Its owner "
-    "finds the cause with `hanse doctor --cluster`."
+    "Its agent has not come back: its node or link is down, or it does not have the hub's new address. Its "
+    "owner finds the cause with `hanse doctor --cluster`."
 )
 _AGENT_DISCONNECTED = (
-    "Its client takes part; its agent's link to the hub broke, and the agent reconnects by itself."
+    "Its client is participating; its agent's link to the hub broke, and the agent reconnects automatically."
 )
 _LACKS_CA = "The hub has replaced its CA; send its owner the command that `hanse ca status` prints."
 _DEFAULT_REFUSED_MESSAGE = "Its policy does not allow this training; ask its owner which rule would."
 _DEFAULT_FAILED_MESSAGE = "Its client could not be started; its owner finds the cause in the agent's log."
-_DEFAULT_WAITING_MESSAGE = "It cannot take part now; ask its owner when it can."
+_DEFAULT_WAITING_MESSAGE = "It cannot participate now; ask its owner when it can."
 
 
 def _parse_state(text: str) -> State:
@@ -512,6 +512,6 @@ def _make_above_maximum(membership: Membership, maximum: int) -> Membership:
         membership.cluster,
         State.EXCLUDED,
         Reason.ABOVE_MAXIMUM,
-        f"{maximum} clusters take part, the most that spec.clusters.maximum allows; raise it to let "
+        f"{maximum} clusters are participating, the most that spec.clusters.maximum allows; raise it to let "
         "this one in.",
     )

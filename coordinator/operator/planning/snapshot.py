@@ -349,7 +349,7 @@ def read_training(run: run_identity.Run, app: App | Problem) -> Training:
     if invalid and isinstance(app, App):
         paths = ", ".join(f"spec.{path}" for path in invalid)
         app = Problem(
-            reasons.TrainingReason.INVALID_SPEC, f"This release cannot read {paths}. Correct the manifest."
+            reasons.TrainingReason.INVALID_SPEC, f"This release cannot read {paths}. Fix the manifest."
         )
     status, created = run.status, metadata.get("creationTimestamp")
     run_created_at = status.run.created_at.timestamp() if status.run else 0.0

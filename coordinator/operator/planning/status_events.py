@@ -140,10 +140,10 @@ def _of_cluster(before: ClusterStatus | None, now: ClusterStatus, phase: Phase |
         why = f" ({now.reason})" if now.reason else ""
         return Record(reason, f"{name} {verb}{why}{f': {detail}' if detail else '.'}", warning)
     if state in training_status.ACTIVE_STATES and was in _AWAY:
-        return Record(Event.CLUSTER_BACK, f"{name} is back and takes part.")
+        return Record(Event.CLUSTER_BACK, f"{name} is back and is participating.")
     late = was is not None and was not in training_status.ACTIVE_STATES and phase == Phase.RUNNING
     if state in training_status.ACTIVE_STATES and late:
-        return Record(Event.CLUSTER_TAKES_PART, f"{name} takes part from now on.")
+        return Record(Event.CLUSTER_TAKES_PART, f"{name} is now participating.")
     return None
 
 

@@ -48,7 +48,7 @@ def build_report(facts: PublicFacts) -> instructions.Report | None:
         return instructions.Report(uid, AssignmentState.PREPARING, "", AWAITS_RESUME)
     if facts.waits_for_quota:
         reason = str(reasons.ClusterReason.WAITING_FOR_QUOTA)
-        message = "it waits for quota, and starts again when the edge's Kueue admits it"
+        message = "it waits for quota, and restarts when the edge's Kueue admits it"
         return instructions.Report(uid, AssignmentState.WAITING, reason, message)
     if facts.gate_hold is not None and facts.gate_hold.reason:
         return report_gate_hold(facts.gate_hold)

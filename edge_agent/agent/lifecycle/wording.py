@@ -109,11 +109,11 @@ def _describe_failure(detail: str, assignment: Assignment, *, sends_output: bool
     if detail.endswith("."):
         return f"{detail} It failed{again}." if again else detail
     if sends_output:
-        return f"{detail}{again}; see the end of its log and correct the app"
+        return f"{detail}{again}; see the end of its log and fix the app"
     return (
         f"{detail}{again}; its log leaves the edge only with `appOutput: Allow` in the owner's rules, and "
-        "without spec.privacy or spec.confidential; ask the owner to read "
-        f"`hanse logs {assignment.namespace}/{assignment.name}`, and correct the app"
+        "without spec.privacy or spec.confidential; ask the owner to read `hanse logs "
+        f"{assignment.namespace}/{assignment.name}`, and fix the app"
     )
 
 

@@ -76,10 +76,10 @@ def find(directory: Path, modules: Set[str]) -> tuple[list[str], list[str]]:
         notes.append(f"Hanse brings its own Flower, and leaves out {left_out}")
     if selection.of_authors_machine:
         left_out = sentences.listed(selection.of_authors_machine)
-        notes.append(f"`dependencies` lacks these lines, which fit only the author's machine: {left_out}")
+        notes.append(f"`dependencies` omits these lines, which fit only the author's machine: {left_out}")
     if selection.unreadable:
         left_out = sentences.listed(selection.unreadable, 3)
-        notes.append(f"`dependencies` lacks these lines, which name no package: {left_out}")
+        notes.append(f"`dependencies` omits these lines, which name no package: {left_out}")
     return selection.dependencies, [*notes, *describe_unlisted(selection.dependencies, modules)]
 
 

@@ -42,7 +42,7 @@ def find(
     resources = packing.read_manifest(filename, settings or []) if filename else []
     training = next((item for item in resources if isinstance(item, training_api.FederatedTraining)), None)
     if training is None and settings:
-        raise Refused("--set changes the training of --filename; name its manifest")
+        raise Refused("--set changes the training of --filename; pass its manifest")
     selector = selectors.read(labels)
     if training is not None:
         dataset = dataset or training.spec.dataset

@@ -138,7 +138,7 @@ def show(
     named_store = team_stores.named_store(store, endpoint, secret)
     if all_stored or named_store is not None:
         if everywhere:
-            raise Refused("--stored starts a pod in one namespace; name it with -n, and leave -A out")
+            raise Refused("--stored starts a pod in one namespace; pass it with -n, and omit -A")
         stored.show(
             session, team_stores.Team(namespace or session.own_namespace(), hub_namespace, named_store), form
         )
@@ -234,7 +234,7 @@ def compare(
     """
     session = options.session()
     if len(sources) < 2:
-        raise Refused("name at least two models to compare")
+        raise Refused("specify at least two models to compare")
     loaded_cards = models.cards(session, sources, in_namespace, namespace, models.card_for_comparison)
     titles, cards = [title for title, _ in loaded_cards], [card for _, card in loaded_cards]
     measured, different = model_cards.comparison(cards)

@@ -62,7 +62,7 @@ def show(session: Session, team: team_stores.Team, form: output.Output) -> None:
         }
         for document in documents
     ]
-    if_empty = f"namespace {team.namespace} has no stored model; name another store with --store"
+    if_empty = f"namespace {team.namespace} has no stored model; pass another store with --store"
     output.listing(form, documents, rows, if_empty, wide=["MODEL"])
     for content in contents:
         if content.free_bytes is not None and content.total_bytes is not None:

@@ -58,7 +58,7 @@ def lock(
         hanse app lock simulations/digits-torch/app --check
     """
     if check and upgrade:
-        raise Refused("--check writes nothing, so it cannot upgrade; leave one of the two out")
+        raise Refused("--check writes nothing, so it cannot upgrade; omit one of the two")
     locked = (
         locking.check(directory) if check else locking.write(options.session(), directory, upgrade=upgrade)
     )

@@ -124,7 +124,7 @@ def _runs_and_trainings(
 
 def _check_edge(edge: str, directories: Sequence[Path], trainings: Sequence[str]) -> None:
     if len(directories) != 1 or trainings:
-        raise Refused("--edge chooses an edge of one simulation; name the run, or use an edge's --kubeconfig")
+        raise Refused("--edge chooses an edge of one simulation; pass the run, or use an edge's --kubeconfig")
     choices = edge_reports.names(directories[0])
     if edge not in choices and not outcomes.is_running(directories[0]):  # its agents may be starting
         raise Refused(

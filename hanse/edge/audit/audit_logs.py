@@ -39,7 +39,7 @@ def _lines(session: Session, source: audit_sources.Source, after: int) -> Iterat
     if after and source.own_head and source.own_head.sequence < after and not _reaches(source, after):
         raise Failed(
             f"the log of {source.title} ends before line {after}, so it was replaced or is another edge's; "
-            "run `hanse audit verify`, and start again with --after 0"
+            "run `hanse audit verify`, and start over with --after 0"
         )
     is_damaged, is_first = False, True
     for line in files.lines_after(source.segments, after):
@@ -71,14 +71,14 @@ def _verify(
         if not any(files.lines(source.segments)):
             raise Refused(f"{source.title} has no audit lines; the first training on an edge writes some")
         raise Refused(
-            f"the head and key of {source.title} are missing; name the edge's public key with --key"
+            f"the head and key of {source.title} are missing; pass the edge's public key with --key"
         )
     pem = signature_files.read_text(key) if key else stored[0].public_key
     try:
         public_key = verification.public_key(pem)
     except ValueError as error:
         raise Refused(
-            f"{key or f'the key of {source.title}'} is {error}; name the edge's key with --key"
+            f"{key or f'the key of {source.title}'} is {error}; pass the edge's key with --key"
         ) from error
     heads = [head.position for head in stored] + ([earlier] if earlier else [])
     if after is not None:

@@ -172,7 +172,7 @@ def write(
 ) -> bool:
     """Verify the logs, write the report, and return whether they are intact. Raises: Refused, Failed."""
     if file.exists() and any(file.samefile(path) for source in sources for path in source.segments):
-        raise Refused(f"{file} is the log itself; name another file for the report")
+        raise Refused(f"{file} is the log itself; choose another file for the report")
     reading = read(session, sources, since_seconds=since_seconds, key=key, after=after)
     try:
         durable.replace(file, reading.html().encode())
@@ -227,7 +227,7 @@ def _warnings(summary: Summary, checks: Sequence[Mapping[str, Any]], since: floa
         if entry.position.sequence > 1 and entry.time_milliseconds > since:
             text = (
                 f"The log of {cluster} begins with line {entry.position.sequence}, at "
-                f"{_time(entry.time_milliseconds)}. This report lacks what happened before."
+                f"{_time(entry.time_milliseconds)}. This report does not cover what happened before."
             )
             yield element("p", text, look="warning")
 

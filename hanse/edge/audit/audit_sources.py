@@ -59,12 +59,12 @@ def opened(
         yield _at(Path(place)) or _of_simulation(run_finder.simulation(session, place), cluster)
         return
     if cluster:
-        raise Refused("--cluster chooses an edge of a simulation; name the run, or use --context")
+        raise Refused("--cluster chooses an edge of a simulation; pass the run, or use --context")
     if (machine := machines.find(session)) is not None:
         yield [of_machine(machine)]
         return
     if not session.names_cluster and not session.has_cluster():
-        raise Refused("there is no kubeconfig; name a simulation, a log's directory, or --kubeconfig")
+        raise Refused("there is no kubeconfig; pass a simulation, a log's directory, or --kubeconfig")
     with scratch.directory("audit") as directory:
         yield [session.run(download, namespace, directory / "lines", after=after, needs_gate=needs_gate)]
 
@@ -168,13 +168,13 @@ async def _reader(
     if claim is None:
         raise Refused(
             f"namespace {namespace} has neither a running gate nor the PVC {_CLAIM}; choose an edge with "
-            "--context, or name a simulation"
+            "--context, or pass a simulation"
         )
     image = _annotation(claim, "reader-image")
     if not image and not (await session.api.list("Deployment", namespace, labels=_AGENT_LABELS)).items:
         raise Refused(
-            "no agent is installed whose image could read the log; name that image with "
-            f"`kubectl -n {namespace} annotate pvc {_CLAIM} {meta.GROUP}/reader-image=IMAGE`"
+            "no agent is installed whose image could read the log; set that image with `kubectl -n "
+            f"{namespace} annotate pvc {_CLAIM} {meta.GROUP}/reader-image=IMAGE`"
         )
     session.note(f"no gate runs, so a temporary pod reads PVC {_CLAIM}")
     async with uploads.claim_pod(session, namespace, _CLAIM, image, read_only=True) as name:

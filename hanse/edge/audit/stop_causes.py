@@ -16,7 +16,9 @@ EXPLANATIONS = {
     "ArrayMissing": f"The reply lacked an array of the model. {_MISFIT}",
     "WrongShape": f"An array had another shape than the model's, so it may contain rows. {_MISFIT}",
     "NotFinite": "The reply had NaN or infinity. Usually the training has diverged, or a value is missing.",
-    "TooFewExamples": "The reply was about fewer examples than release.minimumExamples of your rule demands.",
+    "TooFewExamples": (
+        "The reply was about fewer examples than release.minimumExamples of your rule requires."
+    ),
     "FilterStopped": "One of the filters in your rule refused the values. The gate's log has its text.",
     "FilterFailed": "One of the filters in your rule is missing or broken. Check the gate's image.",
     "MessageRefused": "Your rule allows no answer to this message. The hub reads the same cause.",

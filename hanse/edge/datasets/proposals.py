@@ -87,8 +87,8 @@ class Proposal:
         """Return it with the owner's consent to shared noise, or raise Refused."""
         if not (price := self.describe_shared_noise()):
             raise Refused(
-                "--share-noise needs a file with a private dataset and secure aggregation; leave it out, or "
-                "ask for a file from `hanse handout --masks`"
+                "--share-noise needs a file with a private dataset and secure aggregation; omit it, or ask "
+                "for a file from `hanse handout --masks`"
             )
         warning = f"you trust the other members to add their shares of the noise: {price}"
         agreed = self.extend(privacy={"noise": dataset_privacy.Noise.SHARED.value})
@@ -105,7 +105,7 @@ class Proposal:
         warnings += _describe_unit(privacy.model_copy(update={"record_key": column}))
         if not privacy.has_persons:
             warnings.append(
-                "the unit of privacy is now the person, so spec.declare.examples must count persons"
+                "the unit of privacy is now the person, so spec.declare.examples must count people"
             )
         return dataclasses.replace(named, warnings=tuple(warnings))
 
@@ -232,12 +232,12 @@ def _describe_weak_choices(
 def _describe_unit(privacy: dataset_privacy.DatasetPrivacy) -> Iterator[str]:
     yield (
         f"the dataset is private, so noise with epsilon {privacy.epsilon} per {privacy.unit_name} replaces "
-        "the limit of persons"
+        "the minimum number of people"
     )
     if not privacy.has_persons:
         yield "privacy.unit is Record, which protects single rows, and no person with several"
     elif privacy.record_key is not None:
-        yield f"privacy.recordKey says that {privacy.record_key} names the persons; check that"
+        yield f"privacy.recordKey says that {privacy.record_key} identifies people; check that"
 
 
 async def offer_on_cluster(session: Session, namespace: str, proposal: Proposal, directory: Path) -> None:

@@ -53,7 +53,7 @@ async def reload(edge: access.Edge, name: str) -> Reload:
 def _list_cautions(spec: client.Object) -> list[str]:
     cautions = [NOT_UNDONE]
     if (examples := (spec.get("declare") or {}).get("examples")) is not None:
-        cautions.append(f"The dataset still declares {examples:,} examples; correct spec.declare.examples.")
+        cautions.append(f"The dataset still declares {examples:,} examples; update spec.declare.examples.")
     if spec.get("privacy"):
         cautions.append(
             "The spent budget stays spent. If a table without spec.privacy.recordKey has changed, this edge "

@@ -133,7 +133,7 @@ async def claim_pod(
     if not image:
         raise Refused(
             f"there is no agent in namespace {namespace}, whose image receives the files; join first, or "
-            "name an image that contains Python with --image"
+            "pass an image that contains Python with --image"
         )
     settings = (await installed.find(api, namespace)).settings.get("kubernetes") or {}
     platform = workload_pods.Platform(
@@ -231,7 +231,7 @@ async def _send(
         sizes = {path: size for path, size in listed if path not in present or path in differing}
         if (needed := sum(sizes.values())) > first["free"]:
             raise Refused(
-                f"nothing was sent, because PVC {claim} has room for {first['free']} bytes, and {needed} "
+                f"nothing was sent, because PVC {claim} has only {first['free']} bytes free, and {needed} "
                 "are needed; use a larger PVC"
             )
         with session.reporter.transfer("copying", needed) as advance:

@@ -135,8 +135,8 @@ class Invitation:
         check_cluster_name(self.cluster, "--name")
         if self.storage_class and self.client_state is ClientState.POD:
             raise InvalidInvitation(
-                f"--storage-class {self.storage_class[:80]}: with --client-state pod there are no PVCs; "
-                "leave one of the two out"
+                f"--storage-class {self.storage_class[:80]}: with --client-state pod there are no PVCs; omit "
+                "one of the two"
             )
         if self.proxy:
             try:

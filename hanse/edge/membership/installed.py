@@ -109,7 +109,7 @@ async def find(api: client.Client, namespace: str) -> Installed:
         settings = json.loads((config_map.get("data") or {}).get("config.json") or "{}")
     except ValueError as error:
         raise Refused(
-            f"config.json of ConfigMap {namespace}/{name} is not JSON ({error}); correct it, or delete the "
+            f"config.json of ConfigMap {namespace}/{name} is not JSON ({error}); fix it, or delete the "
             "ConfigMap to start with the defaults"
         ) from error
     agent = await kube_api.absent_is_none(api.get("Deployment", edge_manifests.AGENT, namespace))

@@ -129,7 +129,7 @@ class Federation:
         reported = names.intersection(*(answer.metrics for answer in answers))
         if not reported:
             raise SimulationError(
-                f"the app reports none of spec.privacy.metrics ({', '.join(sorted(names))}); name its own in "
+                f"the app reports none of spec.privacy.metrics ({', '.join(sorted(names))}); list its own in "
                 f'{private.FILE}, as in {{unit: Record, metrics: [{{name: error, maximum: "10"}}]}}'
             )
         return {

@@ -45,7 +45,7 @@ def applied(plan: scenario.Scenario) -> scenario.Scenario:
     """Return the scenario in which each rule demands a sum over all edges. Raises: Refused, ManifestError."""
     members = _count_members(len(plan.selected_edges))
     if plan.training.spec.update_checks.structure == "Any":
-        raise Refused("--masks cannot add up updates that grow, such as trees; leave it out")
+        raise Refused("--masks cannot add up updates that grow, such as trees; omit it")
     is_study = plan.app_directory is not None and (plan.app_directory / _STUDY_CLIENT).is_file()
     edges = [
         dataclasses.replace(
@@ -82,7 +82,7 @@ def _count_members(edges: int) -> int:
     if not gate_terms.MINIMUM_MEMBERS <= edges <= gate_terms.MAXIMUM_MEMBERS:
         raise Refused(
             f"--masks needs {gate_terms.MINIMUM_MEMBERS} to {gate_terms.MAXIMUM_MEMBERS} edges, and there "
-            f"are {edges}; change their number, or leave it out"
+            f"are {edges}; change their number, or omit it"
         )
     return edges
 

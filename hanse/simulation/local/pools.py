@@ -100,7 +100,7 @@ def arrange(
     replies at a fixed time, and one whose client has several ranks.
     """
     if wants_pool and with_ranks and all(edge.name in with_ranks for edge in edges):
-        raise SimulationError("clients with spec.client.processes cannot share a process; leave out --pool")
+        raise SimulationError("clients with spec.client.processes cannot share a process; omit --pool")
     alone = {*drilled, *with_ranks}
     lacks_slots = gpus.slots is not None and sum(gpus.count_gpus(edge.name) for edge in edges) > gpus.slots
     is_pooling = (len(edges) > MOST_UNPOOLED or lacks_slots) if wants_pool is None else wants_pool

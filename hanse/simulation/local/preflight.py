@@ -63,8 +63,8 @@ def check(
     """
     if scenario.training.spec.confidential:
         raise SimulationError(
-            f"{scenario.title}: spec.confidential needs AMD SEV-SNP, which a simulation lacks; simulate a "
-            "copy without it, and without privacy.attestation in the edges' rules"
+            f"{scenario.title}: spec.confidential needs AMD SEV-SNP, which a simulation does not have; "
+            "simulate a copy without it, and without privacy.attestation in the edges' rules"
         )
     _check_names(scenario)
     check_dataset_and_quorum(scenario)
@@ -130,7 +130,8 @@ def _about_reply_times(scenario: Scenario) -> list[str]:
         return []
     return [
         f"an egress policy of {sentences.listed(list(intervals))} holds each reply back for up to "
-        f"{max(intervals.values())} s, to hide how long the app took; replyIntervalSeconds: 0 sends at once"
+        f"{max(intervals.values())} s, to hide how long the app took; replyIntervalSeconds: 0 sends "
+        "immediately"
     ]
 
 
@@ -330,7 +331,10 @@ def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
             return f"; {upgrade}"
         uses = removed_api.find(sources.read(directory)) if directory else []
         advice = next((f" ({use})" for use in uses if use.startswith(f"{failure.place}:")), "")
-        return f"; Hanse runs this app with Flower {version}, which lacks that; change the import{advice}"
+        return (
+            f"; Hanse runs this app with Flower {version}, which does not have that; change the "
+            f"import{advice}"
+        )
     if not missing:
         advice = "" if directory is None else bundle.about_file_in(failure.reason, directory)
         return f"; {advice}" if advice else ""
@@ -340,7 +344,7 @@ def _hint(directory: Path | None, failure: probe.ImportFailure) -> str:
     if directory is not None and (step := script_checks.advise_on_own_module(directory, missing)):
         return f"; {step}"
     if directory is not None and (absent := _unlocked(directory)):
-        return f"; the app lacks {absent}, because it has no lock; `hanse app lock {directory}` says why"
+        return f"; the app is missing {absent}, because it has no lock; `hanse app lock {directory}` says why"
     return f"; install {package}, add its package to dependencies in pyproject.toml, or fix the import"
 
 
@@ -386,6 +390,6 @@ def _check_free_space(directory: Path) -> None:
     free = shutil.disk_usage(existing).free
     if free < NEEDED_BYTES:
         raise SimulationError(
-            f"{existing}: the disk is full: {free // 2**20} MiB are free and "
-            f"{NEEDED_BYTES // 2**20} MiB are needed; make room"
+            f"{existing}: the disk is full: {free // 2**20} MiB are free and {NEEDED_BYTES // 2**20} MiB are "
+            "needed; free some space"
         )

@@ -75,7 +75,7 @@ def with_partition(
     try:
         parts = _provide_parts(plan.directory.resolve(), recipe, reporter)
     except OSError as error:
-        advice = f"check `source` in {plan.directory / recipes.FILE}, and the room in that directory"
+        advice = f"check `source` in {plan.directory / recipes.FILE}, and the free space in that directory"
         raise SimulationError(f"{error.filename}: {error.strerror}; {advice}") from error
     return dataclasses.replace(_with_parts(plan, parts), partition=recipe.describe())
 

@@ -35,7 +35,7 @@ def warnings(scenario: Scenario) -> list[str]:
                 edges_by_data[folder, None if edges_directory in folder.parents else part].add(edge.name)
     return [
         f"{' and '.join(sorted(edges))} read their data from the same folder, {folder}; give each edge its "
-        "own in spec.volume.hostPath: `path: data` is the folder beside the edge's manifest"
+        "own in spec.volume.hostPath: `path: data` is the folder next to the edge's manifest"
         for (folder, _), edges in edges_by_data.items()
         if len(edges) > 1
     ]

@@ -51,7 +51,7 @@ from hanse.simulation.pool import (
 
 _log = logs.get_logger("hanse.simulation.pool.hosting")
 
-_JOBLIB_REMARK = "joblib's workers start again for each message, because they have the data of one edge"
+_JOBLIB_REMARK = "joblib's workers restart for each message, because they have the data of one edge"
 
 
 class _Step(enum.Enum):

@@ -84,7 +84,7 @@ def tries(hub: Terminal, tmp_path: Path) -> Iterator[Tries]:
 
 def test_an_edit_starts_an_ended_training_again_and_keeps_its_log(tries: Tries) -> None:
     before = tries.reach(ended("Completed", model=MODEL))
-    assert "no log of a try before" in tries.hanse("logs", "tides", "-n", TEAM, "--previous", code=2)
+    assert "no log of a previous attempt" in tries.hanse("logs", "tides", "-n", TEAM, "--previous", code=2)
     assert "riga.client | 31 rows" in tries.hanse("logs", f"{TEAM}/tides", "-f")
     tries.apply()
     tries.project.edit("print(1)")

@@ -49,7 +49,7 @@ def test_the_printed_command_gets_a_prediction(tmp_path: Path, start: conftest.S
         (["run", "--app", "nowhere"], "there is no app directory nowhere"),
         (["run", "--app", "unable"], "names no predictor; add [tool.hanse] with predictor"),
         (["own"], "own: the app's pyproject.toml names no predictor; add [tool.hanse] with predictor"),
-        (["bare"], "the app is not stored with this model; name its directory with --app DIR"),
+        (["bare"], "the app is not stored with this model; pass its directory with --app DIR"),
         (["run", "--address", "256.0.0.1"], "cannot listen at 256.0.0.1"),
     ],
 )

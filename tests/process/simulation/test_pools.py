@@ -218,7 +218,7 @@ atexit.register(loaders.clear)  # workers that are killed leave temporary files
             KEEPS_A_THREAD, "keeps the thread 'ThreadPoolExecutor'", id="thread", marks=pytest.mark.full
         ),
         pytest.param(KEEPS_DATA, "because library.tables keeps data", id="cache", marks=pytest.mark.full),
-        pytest.param(USES_JOBLIB, "joblib's workers start again", id="joblib", marks=pytest.mark.torch),
+        pytest.param(USES_JOBLIB, "joblib's workers restart", id="joblib", marks=pytest.mark.torch),
         pytest.param(
             USES_A_DATA_LOADER + "IS_KEPT = True\n",
             "because the app keeps a worker process",

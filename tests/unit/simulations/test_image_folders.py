@@ -127,8 +127,8 @@ def test_volumes_and_segmentations_are_sent_to_an_own_app(tmp_path, names, cause
     study, folder = tmp_path / "study", save(tmp_path / "in", *names)
     app = ("--app", bundled.SIMULATIONS / "hospitals/app")
     refusal = " ".join(new(study, "--partition", folder).stderr.split())
-    assert cause in refusal and "name it with --app, leave out --partition" in refusal
-    assert "leave out --partition" in " ".join(new(study, "--partition", folder, *app).stderr.split())
+    assert cause in refusal and "pass it with --app, omit --partition" in refusal
+    assert "omit --partition" in " ".join(new(study, "--partition", folder, *app).stderr.split())
     assert new(study, *app).exit_code == 0 and list(study.glob("edges/*/data"))
 
 

@@ -29,7 +29,7 @@ DISCLOSED_WAIT = instructions.Report(
     UID,
     AssignmentState.WAITING,
     "WaitingForQuota",
-    "it waits for quota, and starts again when the edge's Kueue admits it",
+    "it waits for quota, and restarts when the edge's Kueue admits it",
 )
 STEP_SECONDS = 1000
 

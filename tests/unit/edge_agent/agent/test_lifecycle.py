@@ -189,7 +189,7 @@ def test_a_dying_client_is_restarted_with_backoff_and_then_failed() -> None:
             UID,
             AssignmentState.FAILED,
             "ClientExited",
-            "the client exited with 1 after 2 restarts; see the end of its log and correct the app",
+            "the client exited with 1 after 2 restarts; see the end of its log and fix the app",
             ("Traceback", "boom"),
         )
     ]

@@ -222,7 +222,7 @@ def test_an_app_that_lacks_nothing_keeps_its_digest(tmp_path: Path, session: Ses
     digest = bundle.pack(app).digest
     locking.ensure(session, app, IMAGES)
     assert bundle.pack(app).digest == digest
-    assert "in place of numpy<1" in notes.text
+    assert "instead of numpy<1" in notes.text
 
 
 @pytest.mark.parametrize("file", ["pylock.toml", ".signatures/key.json"])

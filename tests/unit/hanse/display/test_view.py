@@ -58,7 +58,7 @@ def screen(current: dict[str, Any], width: int = 80, height: int = 24) -> list[s
 
 
 AWAY = "Its agent is not connected to the hub; start the agent of zurich, or check that it can reach the hub."
-LOST = "Its link to the hub broke; its agent reconnects by itself. If it does not, read its log."
+LOST = "Its link to the hub broke; its agent reconnects automatically. If it does not, read its log."
 
 
 def many(number: int, **last: Any) -> list[dict[str, Any]]:

@@ -111,7 +111,7 @@ def test_an_old_agent_another_processor_and_a_missing_role_each_get_a_sentence()
         (warning,) = owners_rules.warnings(
             [cluster_api.read_cluster(edge(policy({}, "Summary"), processor))], training
         )
-        assert warning.startswith("zurich cannot take part") and words in warning
+        assert warning.startswith("zurich cannot participate") and words in warning
     (warning,) = owners_rules.warnings(None, training)
     assert warning.startswith("not checked") and "hanse-clusters-view" in warning
     assert list(owners_rules.warnings(None, candidate())) == []

@@ -30,7 +30,7 @@ def test_the_library_names_the_file_and_does_not_run_it(file: str, tmp_path: Pat
     (tmp_path / file).parent.mkdir(exist_ok=True)
     (tmp_path / file).write_text("raise SystemExit('it ran')")
     done = python(tmp_path, "-c", USE)
-    assert f"Python finds {tmp_path / Path(file).parts[0]} in place of Hanse's package" in done.stdout
+    assert f"Python finds {tmp_path / Path(file).parts[0]} instead of Hanse's package" in done.stdout
     assert done.stderr == ""
 
 
@@ -39,7 +39,7 @@ def test_the_command_names_the_file_without_a_traceback(tmp_path: Path) -> None:
     done = python(tmp_path, "-m", "hanse.cli.main", "--version")
     assert done.returncode == 1
     (line,) = done.stderr.splitlines()
-    assert line.startswith(f"hanse: Python finds {tmp_path / 'federation.py'} in place of")
+    assert line.startswith(f"hanse: Python finds {tmp_path / 'federation.py'} instead of")
 
 
 def test_modules_with_the_names_of_hanses_directories_do_not_matter(tmp_path: Path) -> None:

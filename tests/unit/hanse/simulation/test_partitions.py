@@ -110,7 +110,7 @@ def test_any_values_give_different_names_of_clusters(values: list[str]) -> None:
         ({"edges": 61}, "the table has 60"),
         ({"edges": 10**9}, "2 to 1,000"),
         ({"by": "city"}, "it has id, town"),
-        ({"by": "town", "dirichlet": 1}, "leave one out"),
+        ({"by": "town", "dirichlet": 1}, "pass only one of them"),
         ({"dirichlet": float("nan")}, "very skewed"),
         ({"dirichlet": 1, "label": "id"}, "60 different values"),
         ({"partition": "absent.csv"}, "no such file"),

@@ -275,7 +275,7 @@ def test_a_client_that_answers_takes_part_though_its_agent_is_away() -> None:
         True,
         True,
     )
-    assert "the agent reconnects by itself" in member.message
+    assert "the agent reconnects automatically" in member.message
 
 
 @pytest.mark.parametrize(
@@ -362,7 +362,8 @@ def test_above_the_maximum_names_decide_and_places_are_kept() -> None:
         ("delft", ""),
     ]
     assert members[1].message == (
-        "2 clusters take part, the most that spec.clusters.maximum allows; raise it to let this one in."
+        "2 clusters are participating, the most that spec.clusters.maximum allows; raise it to let this one "
+        "in."
     )
 
 

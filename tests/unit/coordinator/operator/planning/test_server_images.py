@@ -42,7 +42,7 @@ def test_the_refusal_says_what_is_allowed_and_who_can_change_that() -> None:
     assert refused.reason == "ImageNotAllowed"
     assert refused.message == (
         f"Aggregators of this hub may run the hub's own image ({OWN}) or registry.example/apps/*@sha256:* "
-        "only; leave spec.server.image out, use an allowed one, or ask the hub administrator to add it to "
+        "only; remove spec.server.image, use an allowed one, or ask the hub administrator to add it to "
         "kubernetes.aggregator_images in the coordinator's configuration."
     )
 

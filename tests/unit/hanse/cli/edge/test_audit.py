@@ -96,7 +96,7 @@ def test_a_head_that_rotation_has_removed_proves_nothing():
     [
         ("show edges", "has no audit log"),
         ("show run --cluster bern", "choose oslo, zurich"),
-        (f"verify {LINES}", "name the edge's public key with --key"),
+        (f"verify {LINES}", "pass the edge's public key with --key"),
         (f"verify {LOG} --key {LINES}", "is not an Ed25519 public key"),
         (f"verify {LOG} --head 3", "want a line's number and its digest"),
     ],
