@@ -1,11 +1,12 @@
 """Hooks with which MkDocs builds a site from pages that are written to be read in the repository.
 
-They add the pages from outside docs/, show the example manifests below their index, wrap long messages, and
-correct the links that leave docs/.
+They add the pages from outside docs/, show the example manifests below their index, wrap long messages,
+correct the links that leave docs/, and serve Mermaid from the site itself.
 """
 
 import os
 import re
+import tarfile
 from pathlib import Path
 
 from mkdocs.exceptions import PluginError
@@ -22,6 +23,11 @@ ROOT_PAGES = {
 }
 """The pages outside docs/, by their names in the site."""
 
+MERMAID_PACKAGE = ROOT / "tools/site/mermaid-js-tiny-11.17.2.tgz"
+"""The unchanged output of `npm pack @mermaid-js/tiny@11.17.2` (MIT). Hospitals read the manual offline, and
+the theme would fetch Mermaid from a CDN unless the page has loaded it."""
+MERMAID_FILES = {"assets/mermaid/mermaid.js": "dist/mermaid.tiny.js", "assets/mermaid/LICENSE": "LICENSE"}
+
 RELATIVE_LINK = re.compile(r"\[([^\]]*)\]\((?![a-z]+:|#)([^)\s#]+)(#[^)\s]*)?\)")
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 
@@ -37,7 +43,18 @@ def mark_sentences(fence):
 def on_files(files, config):
     for name, source in ROOT_PAGES.items():
         files.append(File.generated(config, name, abs_src_path=str(ROOT / source)))
+    with tarfile.open(MERMAID_PACKAGE) as package:
+        for name, member in MERMAID_FILES.items():
+            files.append(File.generated(config, name, content=package.extractfile(f"package/{member}").read()))
     return files
+
+
+def on_page_content(html, page, config, files):
+    """Load Mermaid only on pages that have a diagram, because it is 2.5 MB."""
+    if 'class="mermaid"' not in html:
+        return html
+    script = files.get_file_from_path("assets/mermaid/mermaid.js").url_relative_to(page.file)
+    return f'{html}\n<script src="{script}"></script>'
 
 
 def on_page_markdown(markdown, page, config, files):

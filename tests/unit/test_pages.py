@@ -28,9 +28,9 @@ FENCED = re.compile(r"^```.*?^```$", re.MULTILINE | re.DOTALL)
 
 
 def anchors(page: Path) -> set[str]:
-    """The anchors of a page's headings, as GitHub makes them."""
+    """The anchors of a page's headings, as GitHub makes them, and those that earlier headings had."""
     text = FENCED.sub("", page.read_text(encoding="utf-8"))
-    return {
+    return set(re.findall(r'^<a id="([\w-]+)"></a>$', text, re.MULTILINE)) | {
         re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-")
         for heading in re.findall(r"^#+ (.*)$", text, re.MULTILINE)
     }

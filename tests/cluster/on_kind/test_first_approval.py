@@ -65,7 +65,7 @@ def until_it_waits(owner: Owner) -> None:
     owner.type(*manual.blocks(PAGE, "2. Offer a dataset"))
     (owner.shell.directory / "policy.yaml").write_text(*fenced("yaml"))
     owner.type(*manual.blocks(PAGE, "3. Decide what may run and leave"))
-    start, listing = manual.blocks(PAGE, "4. Let a training ask")
+    start, listing = manual.blocks(PAGE, "4. Submit a training")
     owner.type(start)
     labs.wait_for(lambda: TRAINING in owner.type(listing), "the training that waits", every=2)
 
