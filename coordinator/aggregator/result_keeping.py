@@ -57,7 +57,9 @@ class ResultKeeper:
     def _store_interim_model(self, finished: final_report.Finished) -> None:
         if self._observer.round and self._config.interim_models is not None:
             config = self._config.storing_in(self._config.interim_models)
-            saver = model_saving.ModelSaver(config, self._spec, self._progress, self._request_report)
+            saver = model_saving.ModelSaver(
+                config, self._spec, self._progress, self._request_report, models_in_use=lambda: None
+            )
             self._store_model(saver, finished)
 
     def _add_notes(self, finished: final_report.Finished) -> final_report.Finished:

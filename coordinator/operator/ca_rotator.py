@@ -157,7 +157,9 @@ class Rotator:
             _log.warning("the CA's Secret was deleted; the hub waits for cert-manager's next one")
             return
         empty = cluster_objects.manifest(self._key)
-        secret = await self._hub.store.create(ca_secrets.written(empty, self._hub.issuer.keyring))
+        secret = await self._hub.store.create(
+            ca_secrets.written(empty, self._hub.issuer.keyring, keeps_copy=False)
+        )
         _log.warning("the CA's Secret was deleted, and is written again; `hanse ca replace` makes a new CA")
         message = (
             "This Secret was deleted, and the hub has written it again. `hanse ca replace` makes a new CA."

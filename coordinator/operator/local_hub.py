@@ -87,7 +87,7 @@ def _ca_secret(settings: config.CoordinatorConfig, state: pathlib.Path) -> store
     if (state / _ROTATED_CA).exists():
         return empty | {"data": json.loads((state / _ROTATED_CA).read_bytes())}
     first = authority.load_or_create(state / "ca", settings.trust_domain, datetime.now(UTC))
-    return ca_secrets.written(empty, ca_rotation.Keyring(first))
+    return ca_secrets.written(empty, ca_rotation.Keyring(first), keeps_copy=False)
 
 
 class TokenUses:

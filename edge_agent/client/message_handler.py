@@ -68,7 +68,7 @@ class MessageHandler:
         send: Callable[[codec.OutgoingMessage], None],
         send_log: Callable[[Iterable[str]], None],
         generators: saved_generators.SavedGenerators | None = None,
-        adds_noise: Callable[[], bool] = lambda: False,
+        adds_noise: Callable[[], bool],
         encoding: Callable[[], pb.ReplyEncoding] = pb.ReplyEncoding,
         data_revision: int = 0,
     ) -> None:

@@ -64,7 +64,7 @@ def build_approval_request(
     policies: Sequence[api.EdgePolicy],
     now: dt.datetime,
     *,
-    protection: budget.Protection | None = None,
+    protection: budget.Protection | None,
     available: float = 0.0,
     dataset_bytes: int | None = None,
     mirror: approvals.Mirror | None = None,

@@ -17,7 +17,7 @@ from federation.api import release as release_api
 
 
 def describe_rules(
-    dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None = None
+    dataset: str, policies: Sequence[api.EdgePolicy], protection: budget.Protection | None
 ) -> tuple[str, ...]:
     """Return one sentence for each published rule that can allow a training on the dataset."""
     summaries = sorted(

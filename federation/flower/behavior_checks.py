@@ -246,7 +246,7 @@ def _check_noise() -> None:
 
 
 def _draw_with_secret(draw: Callable[[], object], secret: bytes) -> object:
-    generators = randomness.Randomness(secret, is_promised=False)
+    generators = randomness.Randomness(secret, is_promised=False, seed_secret=None)
     with generators.installed():
         generators.seed(_RUN_ID, None)
         return draw()

@@ -82,7 +82,7 @@ class Randomness:
         *,
         is_promised: bool,
         replays_unmasked: bool = False,
-        seed_secret: bytes | None = None,
+        seed_secret: bytes | None,
     ) -> None:
         """Store the secret, which must never be logged or sent.
 

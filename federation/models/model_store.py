@@ -360,7 +360,7 @@ def fetch(url: str, name: str, to: pathlib.Path, key: Key = NO_KEY) -> None:
 
 
 def prune(
-    url: str, keep_rounds: int, key: Key = NO_KEY, *, latest: int | None = None, in_use: Collection[str] = ()
+    url: str, keep_rounds: int, key: Key = NO_KEY, *, latest: int | None = None, in_use: Collection[str]
 ) -> list[int]:
     """Delete the models below ``training_url`` that `model_versions.surplus` names. Return their rounds.
 

@@ -51,7 +51,7 @@ class PinnedHub:
     trust_domain: str
 
 
-async def dial(address: str, pin: str, *other_pins: str, trust_domain: str | None = None) -> PinnedHub:
+async def dial(address: str, pin: str, *other_pins: str, trust_domain: str | None) -> PinnedHub:
     """Open a channel to the enrollment listener at `address` (host:port), trusting only the CA with hash
     `pin`, or else the first of `other_pins` that the hub shows.
 

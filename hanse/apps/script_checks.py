@@ -77,9 +77,7 @@ def check(app: Path, spec: Mapping[str, Any]) -> None:
             raise errors.InvalidProject(f"{source.path} {_NO_LAUNCHER}")
 
 
-def notes(
-    app: Path, real_spec: Mapping[str, Any] | None = None, *, promises_privacy: bool = False
-) -> list[str]:
+def notes(app: Path, real_spec: Mapping[str, Any] | None = None, *, promises_privacy: bool) -> list[str]:
     """Return the sentences. Raises: AppError, OSError.
 
     real_spec: the training's, if it is for real sites. promises_privacy: it has `differentialPrivacy`.

@@ -62,7 +62,9 @@ def main() -> None:
     model = ArrayRecord([np.random.default_rng(1).standard_normal(VALUES, np.float32)])
     sent = flower_messages.content_to_wire(RecordDict({"arrays": model}))
     sent.header.message_type = "train"
-    request = reading.read_request(sent, members.UNLIMITED, examples=100, is_last_round=False)
+    request = reading.read_request(
+        sent, members.UNLIMITED, examples=100, is_last_round=False, filter_names=()
+    )
     for count in (3, 4, 13, 40):
         steps, masked, plain = np.median([measure(count, request) for _ in range(3)], 0)
         sys.stdout.write(

@@ -105,8 +105,8 @@ def test_prune_keeps_the_newest_by_number(place: Place) -> None:
     """Ten comes after nine; the newest always stays."""
     for number in (2, 9, 10):
         place.save(number)
-    assert model_store.prune(place.url, 2, place.key) == [2]
-    assert model_store.prune(place.url, 0, place.key) == [9]
+    assert model_store.prune(place.url, 2, place.key, in_use=()) == [2]
+    assert model_store.prune(place.url, 0, place.key, in_use=()) == [9]
     assert model_store.list_rounds(place.url, place.key) == [10]
     with pytest.raises(FileNotFoundError):
         model_store.read(f"{place.url}/9", model_store.MODEL, place.key)
@@ -115,7 +115,7 @@ def test_prune_keeps_the_newest_by_number(place: Place) -> None:
 def test_an_unfinished_training_displaces_no_model_of_a_later_round(place: Place) -> None:
     for number in (1, 2, 3, 40):
         place.save(number)
-    assert model_store.prune(place.url, 1, place.key, latest=3) == [1, 2]
+    assert model_store.prune(place.url, 1, place.key, latest=3, in_use=()) == [1, 2]
     assert model_store.list_rounds(place.url, place.key) == [3, 40]
 
 
@@ -137,7 +137,7 @@ def test_prune_deletes_what_was_stored_first_and_its_name_is_not_used_again(plac
     assert model_store.prune(place.url, 2, place.key, in_use={"3"}) == [3]
     assert model_store.list_rounds(place.url, place.key) == [3, 40, 40]
     assert place.add(1, "e", kept={"metric": "loss", "rounds": 40}) == "1"
-    assert model_store.prune(place.url, 1, place.key) == [3, 40, 40]
+    assert model_store.prune(place.url, 1, place.key, in_use=()) == [3, 40, 40]
     assert [place.add(40, "f"), place.add(3, "g")] == ["40-3", "3-3"]
 
 
@@ -147,18 +147,18 @@ def test_short_tries_displace_no_longer_training(place: Place) -> None:
     place.add(1, "best", kept={"metric": "loss", "rounds": 20})
     for name in "abc":
         place.add(2, name)
-        model_store.prune(place.url, 1, place.key)
+        model_store.prune(place.url, 1, place.key, in_use=())
     assert model_store.list_rounds(place.url, place.key) == [20, 1, 2]
     place.add(20, "third")
-    assert model_store.prune(place.url, 3, place.key) == []
+    assert model_store.prune(place.url, 3, place.key, in_use=()) == []
     place.add(20, "fourth")
-    assert model_store.prune(place.url, 3, place.key) == [20]
+    assert model_store.prune(place.url, 3, place.key, in_use=()) == [20]
 
 
 def test_nothing_saved_is_an_empty_list(place: Place) -> None:
     """A training without models has no rounds, and nothing to remove."""
     assert model_store.list_rounds(place.url, place.key) == []
-    assert model_store.prune(place.url, 1, place.key) == []
+    assert model_store.prune(place.url, 1, place.key, in_use=()) == []
 
 
 def test_a_missing_file_is_just_missing(place: Place) -> None:
@@ -182,4 +182,4 @@ def test_a_try_displaces_older_tries_beyond_a_longer_training(place: Place) -> N
     place.add(1, "early", kept={"metric": "loss"})
     place.add(20, "long")
     place.add(2, "try")
-    assert model_store.prune(place.url, 1, place.key) == [2, 1]
+    assert model_store.prune(place.url, 1, place.key, in_use=()) == [2, 1]

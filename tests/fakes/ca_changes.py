@@ -25,7 +25,9 @@ async def _write(
 ) -> None:
     secret = await hub.store.get(*ca_rotator.secret_key(hub.settings))
     keyring = ca_secrets.read(secret["data"], hub.settings.trust_domain).keyring
-    await hub.store.replace(ca_secrets.written(secret, change(keyring, dt.datetime.now(dt.UTC))))
+    await hub.store.replace(
+        ca_secrets.written(secret, change(keyring, dt.datetime.now(dt.UTC)), keeps_copy=False)
+    )
 
 
 def forged(

@@ -165,6 +165,7 @@ class Client:
             send=self.link.send,
             send_log=self.link.send_log,
             encoding=lambda: self.link.encoding,
+            adds_noise=lambda: False,
         )
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -346,7 +347,7 @@ class Federation:
             settings=traffic.TrafficSettings(self._encoding, self._is_rounded),
             aggregator_host=self.guest or hosts.Host(),
             blobs=self.blobs,
-            output=client_output.ClientOutput(f"{NAMESPACE}/{NAME}"),
+            output=client_output.ClientOutput(f"{NAMESPACE}/{NAME}", is_protected=False),
         )
         scope = authorisation.exchange_scope(DOMAIN, NAMESPACE, NAME)
         self.guard = interceptors.Guard(scope, now=lambda: self.unix_now())

@@ -82,7 +82,7 @@ class LocalHub:
         """Join as an edge does: pinned CA, a key that stays here; a new one if none is given."""
         endpoints = self.endpoints
         key = key or keys.generate()
-        pinned = await pinning.dial(endpoints.enrollment_address, endpoints.ca_pin)
+        pinned = await pinning.dial(endpoints.enrollment_address, endpoints.ca_pin, trust_domain=None)
         async with pinned.channel as channel:
             reply = await pb_grpc.EnrollmentStub(channel).Join(
                 pb.JoinRequest(

@@ -60,7 +60,7 @@ class ClientOutput:
         self,
         training: str,
         *,
-        is_protected: bool = False,
+        is_protected: bool,
         log_level: str = "INFO",
         clock: Callable[[], float] = time.monotonic,
     ) -> None:

@@ -76,7 +76,7 @@ class Exchange(pb_grpc.ExchangeServicer):
         message_limits: wire_limits.MessageLimits,
         chunk_bytes: int = wire_limits.CHUNK_BYTES,
         short_wait_seconds: float = 0.0,
-        certified_since: float = 0.0,
+        certified_since: float,
         settings: traffic.TrafficSettings | None = None,
         aggregator_host: hosts.Host,
         blobs: sending.Blobs | None = None,

@@ -29,7 +29,7 @@ class NoiseSecret:
         older_ids = fact.partition(":")[0]
         self._older_ids = int(older_ids) if older_ids.isdecimal() else 0
         self.randomness = randomness.Randomness(
-            fact.encode(), is_promised=is_promised, replays_unmasked=self._older_ids > 0
+            fact.encode(), is_promised=is_promised, replays_unmasked=self._older_ids > 0, seed_secret=None
         )
 
     def choose_public_seed(self, run_id: int, run_config: Mapping[str, object]) -> int:

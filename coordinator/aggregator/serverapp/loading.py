@@ -51,7 +51,7 @@ class StrategySpec:
 
 
 def from_strategy(
-    spec: StrategySpec, *, has_first_model: bool = False, attested_app: Path | None = None
+    spec: StrategySpec, *, has_first_model: bool = False, attested_app: Path | None
 ) -> ServerApp:
     """Return a ServerApp that runs a strategy of Flower or Hanse for `spec.rounds` rounds.
 

@@ -73,7 +73,7 @@ class ModelSaver:
         spec: training.FederatedTrainingSpec,
         progress: progress_collector.Collector,
         on_change: Callable[[], object],
-        models_in_use: Callable[[], Collection[str] | None] = lambda: None,
+        models_in_use: Callable[[], Collection[str] | None],
     ) -> None:
         """Store the settings; nothing is opened yet.
 

@@ -76,7 +76,7 @@ def written(
     keyring: ca_rotation.Keyring,
     trainings: Sequence[str] = (),
     *,
-    keeps_copy: bool = False,
+    keeps_copy: bool,
 ) -> dict[str, Any]:
     """Return the Secret with this keyring. What already means the same is left as it is.
 

@@ -53,7 +53,7 @@ async def load(
                 f"`kubectl describe certificate -n {kubernetes.namespace}`"
             )
         first = ca_rotation.Keyring(authority.generate(domain, now))
-        secret = await store.create(ca_secrets.written(empty_secret, first))
+        secret = await store.create(ca_secrets.written(empty_secret, first, keeps_copy=False))
         _log.info("certificate authority made", name=title)
     try:
         stored = ca_secrets.read(secret.get("data") or {}, domain)

@@ -76,7 +76,7 @@ class TokenRecord:
 
 
 def create(
-    random_bytes: bytes, *, expires_at: datetime, cluster: str = "", approves: bool = False
+    random_bytes: bytes, *, expires_at: datetime, cluster: str = "", approves: bool
 ) -> tuple[Token, TokenRecord]:
     """Return a new token and its record, from ID_BYTES + SECRET_BYTES bytes of a cryptographic random source.
 

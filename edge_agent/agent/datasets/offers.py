@@ -115,9 +115,7 @@ def _list_protections(spec: api.EdgeDatasetSpec) -> dict[str, Scalar]:
     return {key: value for key, value in protections.items() if value is not None}
 
 
-def adapt_to_training(
-    offer: Offer, terms: budget.PrivateTraining | None, *, demands_masks: bool = False
-) -> Offer:
+def adapt_to_training(offer: Offer, terms: budget.PrivateTraining | None, *, demands_masks: bool) -> Offer:
     """Return the offer as one training gets it. The node config tells a trainer what the gate expects.
 
     demands_masks: the owner does, among known members. Masks that only the hub asks for prove nothing.

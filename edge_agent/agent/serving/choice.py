@@ -146,7 +146,7 @@ def version_of(name: str) -> str:
     return name.partition(".")[2]
 
 
-def choose(record: Record, *, allows_baseline: bool = True) -> Choice:
+def choose(record: Record, *, allows_baseline: bool) -> Choice:
     """Return which model should answer now. allows_baseline: the owner still allows the baseline's code.
 
     Invariant: choosing again after the choice was applied gives the same choice.

@@ -99,7 +99,7 @@ def read_request(
     *,
     examples: int,
     is_last_round: bool,
-    filter_names: tuple[str, ...] = (),
+    filter_names: tuple[str, ...],
 ) -> Request:
     """Return what the reply to a message may contain. Raises: replies.Refused if there can be no reply."""
     header = message.header

@@ -60,7 +60,7 @@ async def check(
 
 
 async def _ask(invitation: edge_manifests.Invitation) -> None:
-    hub = await pinning.dial(invitation.hub, invitation.ca_hash)
+    hub = await pinning.dial(invitation.hub, invitation.ca_hash, trust_domain=None)
     request = hanse_pb2.JoinRequest(token=invitation.token, cluster=invitation.cluster, only_checks=True)
     try:
         await hanse_pb2_grpc.EnrollmentStub(hub.channel).Join(request, timeout=pinning.TIMEOUT_SECONDS)

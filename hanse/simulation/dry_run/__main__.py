@@ -69,6 +69,7 @@ class Federation:
             else functools.partial(
                 loading.from_strategy,
                 loading.StrategySpec(spec.strategy.name, self._rounds, spec.strategy.parameters),
+                attested_app=None,
             )
         )
         self._nodes = {
@@ -116,7 +117,7 @@ class Federation:
         }
         sent = messages.to_wire(message)
         request = reading.read_request(
-            sent, release.Release(metric_names=tuple(names)), examples=1, is_last_round=True
+            sent, release.Release(metric_names=tuple(names)), examples=1, is_last_round=True, filter_names=()
         )
         answers = [
             reading.read_reply(
@@ -140,7 +141,7 @@ class Federation:
     def _edge(self, node: int, epsilon: float | None, directory: Path) -> edges.Edge:
         edge, offer = self._nodes[node]
         route = None if epsilon is None else self._route(edge, offer, epsilon)
-        offer = offers.adapt_to_training(offer, None if route is None else route.privacy)
+        offer = offers.adapt_to_training(offer, None if route is None else route.privacy, demands_masks=False)
 
         def new_worker(data: Path) -> worker.Worker:
             context = host.make_context(

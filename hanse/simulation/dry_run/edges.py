@@ -86,7 +86,7 @@ def private(
 
         try:
             request = reading.read_request(
-                message, release, examples=offer.examples or 1, is_last_round=is_last_round
+                message, release, examples=offer.examples or 1, is_last_round=is_last_round, filter_names=()
             )
             if sharing and reading.is_training(message.header) and (noise := gate.compute_needed_noise()):
                 shared = rules.SharedNoise(noise, noise.sigma / sharing.shares**0.5, b"")

@@ -363,7 +363,7 @@ def _check_server_app(scenario: Scenario, has_its_own: bool) -> None:
     )
 
     try:
-        loading.from_strategy(loading.StrategySpec(strategy.name, 1, strategy.parameters))
+        loading.from_strategy(loading.StrategySpec(strategy.name, 1, strategy.parameters), attested_app=None)
     except loading.StrategyInvalidError as error:
         raise SimulationError(f"{scenario.title}: {error}") from error
 

@@ -26,7 +26,7 @@ _OLD = authority.generate(_DOMAIN, _NOW)
 _NEW = authority.successor(_OLD, _NOW)
 _BRIDGE = certificate_authority.bridge(_OLD, _NEW, now=_NOW, serial=2)
 _KEYRING = ca_rotation.Keyring(_OLD, ca_rotation.Phase.SIGNING, _NOW, _NEW, _BRIDGE)
-_SECRET = ca_secrets.written({}, _KEYRING)["data"]
+_SECRET = ca_secrets.written({}, _KEYRING, keeps_copy=False)["data"]
 _PEER = authority.Authority(_NEW, now=lambda: _NOW, lifetimes=config.CertificateLifetimes()).material(
     identity.ClusterIdentity(_DOMAIN, "zurich")
 )
@@ -83,5 +83,5 @@ def _secret(state: bytes, old: bytes, new: bytes, bridge: bytes) -> bool:
         )
     except ValueError:
         return False
-    ca_secrets.written({"data": _SECRET}, stored.keyring, stored.trainings)
+    ca_secrets.written({"data": _SECRET}, stored.keyring, stored.trainings, keeps_copy=False)
     return True

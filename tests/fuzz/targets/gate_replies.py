@@ -64,7 +64,7 @@ def read(parts: list[bytes]) -> bool:
         return False  # no peer could send it
     try:
         message, answer = map(_received, sent, ("message", "answer"))
-        request = reading.read_request(message, release, examples=9, is_last_round=True)
+        request = reading.read_request(message, release, examples=9, is_last_round=True, filter_names=())
         reply = chain.apply(chain.load(release), reading.read_reply(request, answer))
         message_files.write(scratch.directory() / "reply", drafts.draft_reply(request, reply))
     except (codec.WireError, replies.Stopped):

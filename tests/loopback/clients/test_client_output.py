@@ -134,7 +134,7 @@ def test_an_aggregator_that_does_not_ask_gets_no_such_frame(
     [(pb.OUTPUT_OFFER_FILTERED, "an egress policy"), (pb.OUTPUT_OFFER_UNSPECIFIED, "older than")],
 )
 def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog, offer: int, words: str) -> None:
-    output = client_output.ClientOutput("demo/hospitals")
+    output = client_output.ClientOutput("demo/hospitals", is_protected=False)
     assert not output.wants("zurich", offer) and not output.wants("zurich", offer)
     (reason,) = hub_log.of()
     assert words in reason and OWNER in reason
@@ -144,7 +144,7 @@ def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog, offer: 
     "offer", [pb.OUTPUT_OFFER_FILTERED, pb.OUTPUT_OFFER_UNSPECIFIED, pb.OUTPUT_OFFER_NONE]
 )
 def test_only_clusters_that_send_lines_take_one_of_the_32_places(hub_log: HubLog, offer: int) -> None:
-    output = client_output.ClientOutput("demo/hospitals")
+    output = client_output.ClientOutput("demo/hospitals", is_protected=False)
     assert not any(output.wants(f"silent-{number}", offer) for number in range(100))
     assert len(hub_log.getvalue().splitlines()) <= 33
     assert all(output.wants(f"edge-{number}", pb.OUTPUT_OFFER_LINES) for number in range(32))
@@ -171,7 +171,7 @@ def test_a_training_with_masks_logs_no_line(hub_log: HubLog) -> None:
 
 def test_an_edge_cannot_flood_the_log(hub_log: HubLog) -> None:
     now = 0.0
-    output = client_output.ClientOutput("demo/hospitals", clock=lambda: now)
+    output = client_output.ClientOutput("demo/hospitals", clock=lambda: now, is_protected=False)
     output.wants("zurich", pb.OUTPUT_OFFER_LINES)
     for _ in range(20):
         output.write("zurich", pb.AppOutput(lines=["a\nb"] * 200))

@@ -301,7 +301,9 @@ async def test_a_token_is_redeemed_once_by_two_hubs(scene: Scene) -> None:
     returned token can be used by any cluster.
     """
     now = dt.datetime.now(dt.UTC).replace(microsecond=0)
-    token, record = tokens.create(secrets.token_bytes(37), expires_at=now + dt.timedelta(hours=1))
+    token, record = tokens.create(
+        secrets.token_bytes(37), expires_at=now + dt.timedelta(hours=1), approves=False
+    )
     await scene.api.create(token_secrets.secret_of(record, scene.system))
     async with await client.Client.connect(scene.plane.kubeconfig) as second_api:
         stores = [token_store.TokenStore(api, scene.system) for api in (scene.api, second_api)]

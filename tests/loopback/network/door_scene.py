@@ -121,7 +121,7 @@ class Scene:
     async def join(self) -> tuple[pb.JoinReply, credentials.CredentialDirectory]:
         """Join through the door, knowing its address and the CA's pin only."""
         key = keys.generate()
-        pinned = await pinning.dial(self.door_address, self.hub.authority.pin)
+        pinned = await pinning.dial(self.door_address, self.hub.authority.pin, trust_domain=None)
         request = pb.JoinRequest(token=self.token.text, cluster="zurich", csr_pem=keys.request(key))
         async with pinned.channel as channel:
             reply = await pb_grpc.EnrollmentStub(channel).Join(request)

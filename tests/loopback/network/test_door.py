@@ -119,7 +119,7 @@ async def test_who_holds_all_places_and_says_nothing_loses_them(impatient: None,
 
         async def let_in() -> bool:
             try:
-                dialed = await pinning.dial(scene.door_address, scene.hub.authority.pin)
+                dialed = await pinning.dial(scene.door_address, scene.hub.authority.pin, trust_domain=None)
             except (pinning.HubUnreachable, pinning.HubNotTrusted):
                 return False
             await dialed.channel.close()

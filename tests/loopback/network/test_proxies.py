@@ -61,7 +61,7 @@ async def hang_up(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None
 
 
 async def joined(address: str, pin: str) -> str:
-    dialled = await pinning.dial(address, pin)
+    dialled = await pinning.dial(address, pin, trust_domain=None)
     async with dialled.channel as channel:
         reply = await hanse_pb2_grpc.EnrollmentStub(channel).Join(
             hanse_pb2.JoinRequest(token="t"), timeout=30
@@ -98,7 +98,7 @@ async def test_a_refusal_of_the_proxy_says_what_to_do(
     """An edge that joins and a member whose password has expired get the same sentence."""
     monkeypatch.setenv("HTTPS_PROXY", proxy.url(user))
     with pytest.raises(pinning.HubUnreachable, match=f"^the proxy .* {want} .*407.*hanse join") as refusal:
-        await pinning.dial(NAME, hub.authority.pin)
+        await pinning.dial(NAME, hub.authority.pin, trust_domain=None)
     assert "expired" not in str(refusal.value)
     assert await credentials.diagnose_connection(NAME, tmp_path / "hub") == str(refusal.value)
 
@@ -113,4 +113,4 @@ async def test_a_proxy_that_inspects_tls_is_recognised(
         with pytest.raises(
             pinning.HubNotTrusted, match=r"Example Hospital Inspection.*pass without inspection"
         ):
-            await pinning.dial(NAME, hub.authority.pin)
+            await pinning.dial(NAME, hub.authority.pin, trust_domain=None)

@@ -94,6 +94,7 @@ class ExchangeServer:
             journal=self.journal,
             aggregator_host=hosts.Host(),
             message_limits=wire_limits.MessageLimits(),
+            certified_since=0.0,
         )
         scope = authorisation.exchange_scope(TD, NAMESPACE, NAME)
         self.guard = interceptors.Guard(scope)

@@ -109,7 +109,7 @@ async def test_a_request_cannot_ask_for_another_identity(hub: Hub) -> None:
     """
     key = keys.generate()
     claimed = identities.CoordinatorIdentity("hanse.local")
-    pinned = await pinning.dial(hub.endpoints.enrollment_address, hub.endpoints.ca_pin)
+    pinned = await pinning.dial(hub.endpoints.enrollment_address, hub.endpoints.ca_pin, trust_domain=None)
     async with pinned.channel as channel:
         reply = await pb_grpc.EnrollmentStub(channel).Join(
             pb.JoinRequest(token=hub.tokens[0].text, cluster="zurich", csr_pem=keys.request(key, claimed))
@@ -128,7 +128,7 @@ async def test_a_request_cannot_ask_for_another_identity(hub: Hub) -> None:
 
 async def test_strangers_cannot_send_much(hub: Hub) -> None:
     """The open listener reads small requests only, and no others than Join."""
-    pinned = await pinning.dial(hub.endpoints.enrollment_address, hub.endpoints.ca_pin)
+    pinned = await pinning.dial(hub.endpoints.enrollment_address, hub.endpoints.ca_pin, trust_domain=None)
     async with pinned.channel as channel:
         stub = pb_grpc.EnrollmentStub(channel)
         with pytest.raises(grpc.aio.AioRpcError) as caught:
@@ -446,7 +446,9 @@ async def test_one_training_that_cannot_be_planned_does_not_end_the_hub(hub: Hub
 def test_tokens_say_nothing_to_those_who_guess() -> None:
     """A wrong secret, an unknown id and a used token of another get the same answer."""
     now = dt.datetime.now(dt.UTC)
-    token, record = tokens.create(secrets.token_bytes(37), expires_at=now + dt.timedelta(hours=1))
+    token, record = tokens.create(
+        secrets.token_bytes(37), expires_at=now + dt.timedelta(hours=1), approves=False
+    )
     used = tokens.redeem(record, token, cluster="a", key_sha256="a" * 64, now=now)
     assert isinstance(used, tokens.TokenRecord)
     guess = tokens.Token(token.token_id, "A" * 43)

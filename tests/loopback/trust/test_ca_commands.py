@@ -39,7 +39,7 @@ async def hanse(scene: Scene, *arguments: str, code: int = 0) -> tuple[str, str]
 async def join(scene: Scene, leader: server.Coordinator) -> None:
     printed, _ = await hanse(scene, "token", "create", "--approve", "--hub", "hub.example:443", "-o", "json")
     invitation = json.loads(printed)
-    pinned = await pinning.dial(leader.listeners.enrollment_address, invitation["caHash"])
+    pinned = await pinning.dial(leader.listeners.enrollment_address, invitation["caHash"], trust_domain=None)
     async with pinned.channel as channel:
         csr_pem = keys.request(keys.generate())
         request = pb.JoinRequest(token=invitation["token"], cluster=scene.cluster, csr_pem=csr_pem)
@@ -69,7 +69,9 @@ async def test_a_hub_with_members_starts_only_with_its_own_ca_or_a_replacement(s
     foreign = ca_rotation.Keyring(authority.generate("hanse.local", dt.datetime.now(dt.UTC)))
     metadata = {"name": "hanse-ca", "namespace": scene.system}
     await scene.api.create(
-        ca_secrets.written({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, foreign)
+        ca_secrets.written(
+            {"apiVersion": "v1", "kind": "Secret", "metadata": metadata}, foreign, keeps_copy=False
+        )
     )
     scene.start("c")
     with pytest.raises(listeners.StartError, match="has another CA"):

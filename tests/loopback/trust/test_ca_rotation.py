@@ -203,7 +203,7 @@ def issued_by_cert_manager(
 async def test_a_ca_that_another_program_renews_takes_effect(hub: LocalHub, keeps_key: bool) -> None:
     zurich = await hub.join("zurich")
     renewed = issued_by_cert_manager(keyring_of(hub).current, keeps_key=keeps_key)
-    data = ca_secrets.written({}, ca_rotation.Keyring(renewed))["data"]
+    data = ca_secrets.written({}, ca_rotation.Keyring(renewed), keeps_copy=False)["data"]
     await hub.store.patch(*ca_rotator.secret_key(hub.app.settings), {"data": data})
     await waiting.until_async(lambda: hub.app.authority.expires_at > now() + dt.timedelta(days=3900))
     for _ in range(2):
@@ -229,7 +229,7 @@ async def test_a_replaced_ca_admits_edges_by_their_own_keys_and_no_thief(hub: Lo
     thief.write(stolen.key_pem, stolen.chain_pem, new.bundle_pem)
     with pytest.raises(grpc.aio.AioRpcError):
         await renew(hub, thief)
-    pinned = await pinning.dial(hub.endpoints.enrollment_address, new.pin)
+    pinned = await pinning.dial(hub.endpoints.enrollment_address, new.pin, trust_domain=None)
     async with pinned.channel as channel:
         request = keys.request(keys.from_pem(stolen.key_pem))
         for token, reason in (("", "KeyUnknown"), (hub.tokens[3].text, "TokenUnknown")):
@@ -254,7 +254,9 @@ async def test_a_cluster_that_never_joined_gets_no_own_key_by_a_forged_certifica
     for _ in range(2):
         await renew(hub, thief)
     await ca_changes.replace(hub.app)
-    pinned = await pinning.dial(hub.endpoints.enrollment_address, (await until_phase(hub, Phase.STABLE)).pin)
+    pinned = await pinning.dial(
+        hub.endpoints.enrollment_address, (await until_phase(hub, Phase.STABLE)).pin, trust_domain=None
+    )
     async with pinned.channel as channel:
         request = pb.JoinRequest(cluster="zurich", csr_pem=keys.request(keys.from_pem(thief.read().key_pem)))
         denial = await running_hub.denied(pb_grpc.EnrollmentStub(channel).Join(request))

@@ -27,7 +27,7 @@ async def hub(tmp_path: Path) -> AsyncIterator[EnrollmentServer]:
 
 async def test_the_right_pin_opens_a_channel(hub: EnrollmentServer) -> None:
     """Address and pin are enough; trust domain and server name come out of the pinned CA's certificate."""
-    dialled = await pinning.dial(hub.address, hub.authority.pin)
+    dialled = await pinning.dial(hub.address, hub.authority.pin, trust_domain=None)
     async with dialled.channel as channel:
         reply = await hanse_pb2_grpc.EnrollmentStub(channel).Join(hanse_pb2.JoinRequest(token="t"))
     assert reply.control_server_name == "coordinator.hanse.local"
@@ -40,7 +40,7 @@ async def test_a_wrong_pin_is_refused_before_anything_is_said(hub: EnrollmentSer
     """The error is one sentence with both hashes and the next step; no token left this side."""
     wrong = "sha256:" + "0" * 64
     with pytest.raises(pinning.HubNotTrusted) as caught:
-        await pinning.dial(hub.address, wrong)
+        await pinning.dial(hub.address, wrong, trust_domain=None)
     message = str(caught.value)
     assert wrong in message
     assert hub.authority.pin in message
@@ -57,7 +57,7 @@ async def test_who_shows_the_right_ca_without_its_key_gets_no_token(tmp_path: Pa
     forged = imposter.server(HUB)
     presented = fakes.Issued(forged.key_pem, forged.chain_pem + real.bundle_pem, imposter.bundle_pem)
     hub, server = await serve(imposter, presented, tmp_path / "imposter")
-    dialled = await pinning.dial(hub.address, real.pin)
+    dialled = await pinning.dial(hub.address, real.pin, trust_domain=None)
     async with dialled.channel as channel:
         with pytest.raises(grpc.aio.AioRpcError) as caught:
             await hanse_pb2_grpc.EnrollmentStub(channel).Join(hanse_pb2.JoinRequest(token="t"))
@@ -71,7 +71,7 @@ async def test_a_member_cannot_pose_as_the_hub(tmp_path: Path) -> None:
     authority = fakes.Authority()
     member = authority.client(ClusterIdentity(fakes.TRUST_DOMAIN, "zurich"))
     hub, server = await serve(authority, member, tmp_path / "member")
-    dialled = await pinning.dial(hub.address, authority.pin)
+    dialled = await pinning.dial(hub.address, authority.pin, trust_domain=None)
     async with dialled.channel as channel:
         with pytest.raises(grpc.aio.AioRpcError):
             await hanse_pb2_grpc.EnrollmentStub(channel).Join(hanse_pb2.JoinRequest(token="t"))
@@ -86,10 +86,10 @@ async def test_nobody_there_is_said_plainly() -> None:
     listener.close()
     await listener.wait_closed()
     with pytest.raises(pinning.HubUnreachable, match=f"{host}:{port}"):
-        await pinning.dial(f"{host}:{port}", "sha256:" + "0" * 64)
+        await pinning.dial(f"{host}:{port}", "sha256:" + "0" * 64, trust_domain=None)
 
 
 async def test_a_malformed_pin_is_refused_without_dialling() -> None:
     """The address is not even looked at."""
     with pytest.raises(bundle.InvalidPin, match="want sha256: and 64 hexadecimal digits"):
-        await pinning.dial("nowhere", "sha256:123")
+        await pinning.dial("nowhere", "sha256:123", trust_domain=None)

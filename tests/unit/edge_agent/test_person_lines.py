@@ -104,9 +104,11 @@ def test_the_cells_of_a_parquet_file_are_texts_without_the_index(tmp_path):
 
 def test_only_a_trusted_app_is_told_to_return_sums():
     offer = offers.Offer("rows", node_config={"hanse.steps": 10**9, "data": "$(MOUNT_PATH)"})
-    untrusted = offers.adapt_to_training(offer, trainers.decided({"name": "any-app"}).privacy)
+    untrusted = offers.adapt_to_training(
+        offer, trainers.decided({"name": "any-app"}).privacy, demands_masks=False
+    )
     assert untrusted == offers.Offer("rows", node_config={**offer.node_config, "hanse.private": True})
-    trusted = offers.adapt_to_training(offer, trainers.decided(trainers.RULE).privacy)
+    trusted = offers.adapt_to_training(offer, trainers.decided(trainers.RULE).privacy, demands_masks=False)
     assert offers.node_config(trusted, Path("/data")) == {
         "data": "/data",
         "hanse.persons": "/data/.hanse-persons.jsonl",

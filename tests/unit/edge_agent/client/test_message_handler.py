@@ -38,7 +38,7 @@ class Client:
         self._sent: list[codec.OutgoingMessage] = []
         app = worker.Worker(self._app, context)
         self._handler = message_handler.MessageHandler(
-            app, self._saved, send=self._sent.append, send_log=list
+            app, self._saved, send=self._sent.append, send_log=list, adds_noise=lambda: False
         )
 
     def _app(self, received: Message, context: Context) -> Message:

@@ -218,5 +218,7 @@ def test_an_app_with_opacus_is_warned_until_it_promises_privacy(
 ) -> None:
     (tmp_path / "pyproject.toml").write_text(federations.PYPROJECT)
     (tmp_path / "task.py").write_text(source)
-    assert ("set spec.privacy.differentialPrivacy" in str(script_checks.notes(tmp_path))) == is_warned
+    assert (
+        "set spec.privacy.differentialPrivacy" in str(script_checks.notes(tmp_path, promises_privacy=False))
+    ) == is_warned
     assert not script_checks.notes(tmp_path, promises_privacy=True)

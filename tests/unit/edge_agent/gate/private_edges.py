@@ -52,7 +52,9 @@ class PrivateEdge:
             message_id, change=0.0, *, kind="train", size=3, is_last_round=True, shared=None, asked=None
         ):
             message = filtered_edge.message_of_own_round(message_id, {"weights": np.zeros(size)}, kind)
-            request = reading.read_request(message, allowed.release, examples=40, is_last_round=is_last_round)
+            request = reading.read_request(
+                message, allowed.release, examples=40, is_last_round=is_last_round, filter_names=()
+            )
             request = dataclasses.replace(request, shared_noise=shared)
 
             async def ask(copy):

@@ -27,7 +27,7 @@ def released(
     path: pathlib.Path, sent: codec.OutgoingMessage, content: RecordDict, **rule: object
 ) -> RecordDict:
     release = Release.model_validate({"arrays": ["*"], **rule})
-    request = reading.read_request(sent, release, examples=9, is_last_round=True)
+    request = reading.read_request(sent, release, examples=9, is_last_round=True, filter_names=())
     filtered = chain.apply(chain.load(release), reading.read_reply(request, reply("m", content)))
     message_files.write(path / "reply", drafts.draft_reply(request, filtered))
     return content_of(message_files.read(path / "reply"))
@@ -142,7 +142,9 @@ def refuses(_reply: replies.Reply, _settings: object) -> replies.Reply:
 )
 def test_a_failing_filter_lets_nothing_pass(broken: replies.Filter) -> None:
     sent = message("m", {"a": [0.0]})
-    request = reading.read_request(sent, Release(arrays=("a",)), examples=9, is_last_round=False)
+    request = reading.read_request(
+        sent, Release(arrays=("a",)), examples=9, is_last_round=False, filter_names=()
+    )
     with pytest.raises(replies.Stopped) as stop:
         chain.apply([chain.Link("broken", broken, {})], request.unchanged)
     error = drafts.draft_error(sent.header, stop.value).header.error

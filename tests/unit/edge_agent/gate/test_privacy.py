@@ -36,7 +36,9 @@ def edge(tmp_path):
 
 def changes_question(size=1):
     message = filtered_edge.message("m", {"weights": np.zeros(size)})
-    request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    request = reading.read_request(
+        message, Release(arrays=("*",)), examples=1, is_last_round=False, filter_names=()
+    )
     return mechanism.Changes(request.unchanged, 0.1)
 
 
@@ -194,7 +196,9 @@ async def test_a_message_is_charged_when_the_copies_are_asked_and_once_despite_a
 )
 def test_a_counter_beside_the_weights_neither_uses_the_norm_nor_gets_noise(counter):
     message = filtered_edge.message("m", {"weights": np.zeros(1), **counter})
-    request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    request = reading.read_request(
+        message, Release(arrays=("*",)), examples=1, is_last_round=False, filter_names=()
+    )
     question = mechanism.Changes(request.unchanged, 0.1)
     total = question.compute_contribution(request.unchanged.with_changes(lambda zeros: zeros + 100))
     assert total.tolist() == [integer_grid.STEPS, 0]
@@ -217,7 +221,7 @@ def test_a_notice_blames_the_release_only_if_it_withholds_the_metrics(
 ):
     applied = edge.decide("a", protection(metrics=metrics), release=release).release
     message = filtered_edge.message("m", {"weights": np.zeros(1)}, "evaluate")
-    request = reading.read_request(message, applied, examples=1, is_last_round=is_last_round)
+    request = reading.read_request(message, applied, examples=1, is_last_round=is_last_round, filter_names=())
     reply = dataclasses.replace(request.unchanged, passed=("privacy",))
     assert list(drafts.draft_reply(request, reply).header.notices) == [notice]
 

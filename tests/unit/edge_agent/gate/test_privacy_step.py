@@ -42,7 +42,7 @@ class Gate:
         message = filtered_edge.message_of_own_round(
             message_id, {"weights": np.zeros(size), "count": np.zeros(1)}, kind
         )
-        return reading.read_request(message, self.release, examples=40, is_last_round=True)
+        return reading.read_request(message, self.release, examples=40, is_last_round=True, filter_names=())
 
     async def answer(self, request, meanwhile=lambda: None):
         async def ask(copy):
@@ -66,7 +66,9 @@ async def answer_round(gate, kind, number, attempt=0):
     message = filtered_edge.message(
         f"{kind}-{number}-{attempt}", {"weights": np.full(3, float(number))}, kind
     )
-    return await gate.answer(reading.read_request(message, gate.release, examples=40, is_last_round=True))
+    return await gate.answer(
+        reading.read_request(message, gate.release, examples=40, is_last_round=True, filter_names=())
+    )
 
 
 async def test_a_repeated_evaluation_takes_nothing_from_the_updates(tmp_path):
@@ -123,7 +125,9 @@ async def test_what_a_gate_remembers_does_not_remove_noise_on_which_others_rely(
 
 def test_each_array_of_a_model_of_integers_gets_its_own_part_of_the_sum():
     message = filtered_edge.message("m", {name: np.zeros(2, int) for name in "abc"})
-    request = reading.read_request(message, Release(arrays=("*",)), examples=1, is_last_round=False)
+    request = reading.read_request(
+        message, Release(arrays=("*",)), examples=1, is_last_round=False, filter_names=()
+    )
     reply = mechanism.Changes(request.unchanged, 0.1).reply(np.arange(6), 1)
     assert [array.noisy_steps.tolist() for array in reply.arrays] == [[0, 1], [2, 3], [4, 5]]
 

@@ -34,7 +34,9 @@ class Gate:
 
     async def answer(self, message, content, shared=None):
         release = self.allowed.release
-        request = reading.read_request(message, release, examples=trainers.PERSONS, is_last_round=True)
+        request = reading.read_request(
+            message, release, examples=trainers.PERSONS, is_last_round=True, filter_names=()
+        )
 
         async def ask(copy):
             taken = reading.read_reply(request, filtered_edge.reply("m", content))

@@ -99,7 +99,12 @@ def test_the_approval_of_a_training_covers_its_model_and_not_the_reverse() -> No
 def test_a_rejection_holds_against_other_rules_and_only_for_that_version() -> None:
     nightly = {"name": "nightly", "schedule": {"windows": ["Mon 03:00-03:01"]}}
     policies = [make_policy(MANUAL, nightly)]
-    assert reviews.build_approval_request(ASKED, "cardiology-only", policies, NOW).automatic_rule == "nightly"
+    assert (
+        reviews.build_approval_request(
+            ASKED, "cardiology-only", policies, NOW, protection=None
+        ).automatic_rule
+        == "nightly"
+    )
     rejected = with_verdict(MANUAL, result="Rejected", reason="It sends rows.", by="grace")
     refused = combining.decide(ASKED, [rejected, make_policy({}, name="lax")], NOW)
     assert refused.message == 'The owner of budapest has rejected "cardiology/hospitals": It sends rows.'
@@ -152,7 +157,7 @@ def test_rejected_code_needs_an_approval_under_every_rule(change: dict) -> None:
     assert waiting.terms == changed.terms
     assert "has rejected this code" in waiting.message
     assert "It sends rows" not in waiting.message, "the reason may be meant for another team"
-    review = reviews.build_approval_request(changed, waiting.rule, policies, NOW)
+    review = reviews.build_approval_request(changed, waiting.rule, policies, NOW, protection=None)
     assert "You have rejected this code in cardiology/hospitals: It sends rows." in review.warnings
     assert (review.automatic_rule, review.leaves[0].startswith("Everything")) == ("", True)
     assert combining.decide(changed, [rejecting, with_verdict(ANY_TRAINING, about=changed)], NOW).verdict
@@ -217,10 +222,14 @@ def test_a_halt_changes_no_refusal_no_review_and_no_summary() -> None:
         assert combining.decide(ASKED, [policy, halt()], NOW) == combining.decide(ASKED, [policy], NOW)
     plain, halted = [make_policy(MANUAL)], [make_policy(MANUAL), halt()]
     review, halted_review = (
-        reviews.build_approval_request(ASKED, "rule", them, NOW) for them in (plain, halted)
+        reviews.build_approval_request(ASKED, "rule", them, NOW, protection=None) for them in (plain, halted)
     )
     assert review == halted_review
-    assert summaries.describe_rules("heart", halted) == summaries.describe_rules("heart", plain) != ()
+    assert (
+        summaries.describe_rules("heart", halted, protection=None)
+        == summaries.describe_rules("heart", plain, protection=None)
+        != ()
+    )
 
 
 def test_only_a_rule_that_denies_halts_and_only_with_the_annotation() -> None:

@@ -119,6 +119,7 @@ def test_an_approval_bounds_the_replies_by_its_rounds(
 
 def answer(rule: dict[str, Any], request: decision.Request, **known: Any) -> str:
     owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | rule)]
+    known.setdefault("protection", None)
     return " ".join(reviews.build_approval_request(request, "read", owners, trainers.NOW, **known).answer)
 
 
@@ -191,6 +192,6 @@ def test_a_review_checks_disclosure_with_masks_only_if_the_owner_demands_them(
     assignment = dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"])
     request = request_of(assignment, config_maps={gate_terms.KNOWN_MEMBERS: keys})
     owners = [trainers.policy_of({"name": "read", "approval": "Manual"} | demand)]
-    review = reviews.build_approval_request(request, "read", owners, trainers.NOW)
+    review = reviews.build_approval_request(request, "read", owners, trainers.NOW, protection=None)
     assert any(sentence.startswith("Secure aggregation") for sentence in review.answer)
     assert review.check.masked is is_masked

@@ -10,7 +10,7 @@ def published(*rules, **spec):
     owners = policy.EdgePolicy.model_validate(
         {"metadata": {"name": "secret"}, "spec": {"rules": named, **spec}}
     )
-    return summaries.describe_rules("heart", [owners])
+    return summaries.describe_rules("heart", [owners], protection=None)
 
 
 def test_a_summary_has_what_leaves_and_no_names_of_partners():

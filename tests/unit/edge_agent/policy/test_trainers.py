@@ -65,7 +65,7 @@ def test_copies_do_not_spend_the_budget_while_the_trainers_rule_waits(wait):
 def test_a_trainer_is_refused_where_no_noise_would_be_added():
     allowed = combining.decide(REQUEST, [policy_of(ANY_APP, RULE)], NOW)
     assert "sets privacy.trainer" in private_data.restrict(REQUEST, allowed, None, 0.0).message
-    assert "may send nothing" in summaries.describe_rules("rows", [policy_of(RULE)])[0]
+    assert "may send nothing" in summaries.describe_rules("rows", [policy_of(RULE)], protection=None)[0]
 
 
 def test_the_filters_of_any_rule_refuse_a_trainer():

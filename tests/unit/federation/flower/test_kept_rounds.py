@@ -114,7 +114,7 @@ def play(
     name: str, keeper: MemoryKeeper | None, rounds: int = ROUNDS
 ) -> tuple[dict[str, Any], list[tuple[int, int]]]:
     """A whole app, from its top: what it ends with, and what nodes were asked."""
-    generators = randomness.Randomness(b"secret", is_promised=False)
+    generators = randomness.Randomness(b"secret", is_promised=False, seed_secret=None)
     with generators.installed():
         generators.seed(3, None)
         return play_seeded(name, keeper, rounds)
@@ -218,7 +218,7 @@ def play_until_stopped(keeper: MemoryKeeper, rounds: int) -> tuple[list[float], 
     arguments = strategies.FedAvg(), Grid(False), ArrayRecord({"w": Array(np.zeros(2))}), rounds
     bound = inspect.signature(start_with_should_stop).bind(*arguments, should_stop=should_stop)
     bound.apply_defaults()
-    generators = randomness.Randomness(b"secret", is_promised=False)
+    generators = randomness.Randomness(b"secret", is_promised=False, seed_secret=None)
     with generators.installed():
         generators.seed(3, None)
         result = kept_rounds.start(start_with_should_stop, bound, keeper, None)

@@ -38,7 +38,7 @@ def secret_draws(
     """Return the draws that differ between two trainings of one name, before and after their replies."""
 
     def draws(secret: bytes, replies: list[bytes]) -> dict[str, object]:
-        generators = randomness.Randomness(secret, is_promised=is_promised)
+        generators = randomness.Randomness(secret, is_promised=is_promised, seed_secret=None)
         with generators.installed():
             load()
             generators.seed(11, own_noise)
@@ -63,7 +63,7 @@ def test_an_import_draws_the_same_after_a_restart(
     """It may draw the seed of the app's noise, which nobody else may know."""
 
     def draws(secret: bytes) -> tuple[float, float]:
-        generators = randomness.Randomness(secret, is_promised=is_promised)
+        generators = randomness.Randomness(secret, is_promised=is_promised, seed_secret=None)
         with generators.installed():
             generators.seed_import(11, own_noise)
             at_import = np.random.normal(), random.gauss()
@@ -140,7 +140,7 @@ def test_local_noise_follows_the_apps_seed_only_without_a_promise(is_promised: b
         return Message(RecordDict({"arrays": ArrayRecord([np.ones(3)])}), reply_to=message)
 
     def update(secret: bytes) -> bytes:
-        generators = randomness.Randomness(secret, is_promised=is_promised)
+        generators = randomness.Randomness(secret, is_promised=is_promised, seed_secret=None)
         message = Message(RecordDict({"arrays": ArrayRecord([np.zeros(3)])}), 5, "train")
         with generators.installed():
             reply = LocalDpMod(1.0, 1.0, 1.0, 0.1)(message, host.make_context(1, 5, {}, {}), train)
@@ -155,7 +155,7 @@ def test_local_noise_follows_the_apps_seed_only_without_a_promise(is_promised: b
 def test_a_snapshot_remembers_protection_that_began_in_its_rounds() -> None:
     draws, snapshot = [], None
     for _ in range(2):
-        generators = randomness.Randomness(SECRETS[0], is_promised=False)
+        generators = randomness.Randomness(SECRETS[0], is_promised=False, seed_secret=None)
         with generators.installed():
             generators.seed(11, None)
             if snapshot is None:
@@ -174,7 +174,7 @@ def test_noise_of_pytorch_depends_on_the_secret() -> None:
     torch = pytest.importorskip("torch")
 
     def noise(secret: bytes) -> Any:
-        generators = randomness.Randomness(secret, is_promised=False)
+        generators = randomness.Randomness(secret, is_promised=False, seed_secret=None)
         generators.seed(11, noise_sources.OwnNoise("server.py:1", uses_python=False))
         generators.replied([b"a"])
         return torch.randn(4).tolist()
@@ -186,7 +186,8 @@ IMPORTS_TORCH = """
 import sys
 from federation.flower import randomness
 
-generators = randomness.Randomness(sys.argv[1].encode(), is_promised=sys.argv[2] == "promised")
+secret, mode = sys.argv[1:3]
+generators = randomness.Randomness(secret.encode(), is_promised=mode == "promised", seed_secret=None)
 with generators.installed():
     generators.seed_import(11, None)
     assert "torch" not in sys.modules

@@ -104,8 +104,11 @@ def test_a_variable_that_must_be_a_number_is_part_of_the_command_line(tmp_path: 
 def test_real_sites_are_asked_for_the_values_that_a_simulation_supplies(tmp_path: Path) -> None:
     client = "p.add_argument('--cid')\np.add_argument('data')\np.add_argument('rate')\n"
     create(tmp_path, {"server.py": SERVER, "client.py": client + CLIENT})
-    assert "needs partition-id; ask each owner" in script_checks.notes(tmp_path / "mine/app", {})[-1]
-    assert not script_checks.notes(tmp_path / "mine/app")
+    assert (
+        "needs partition-id; ask each owner"
+        in script_checks.notes(tmp_path / "mine/app", {}, promises_privacy=False)[-1]
+    )
+    assert not script_checks.notes(tmp_path / "mine/app", promises_privacy=False)
 
 
 def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warning(tmp_path: Path) -> None:
@@ -117,8 +120,8 @@ def test_a_simulation_of_poetry_and_hydra_gets_its_packages_its_edges_and_a_warn
     app, plan, _ = create(tmp_path, dict(files))
     assert (app.dependencies, len(plan.edges)) == (("flwr", "hydra-core>=1.3.2,==1.*"), 11)
     assert (tmp_path / "mine/app/pyproject.original.toml").read_text() == files["pyproject.toml"]
-    assert script_checks.notes(tmp_path / "mine/app") == []
-    assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", {})[0]
+    assert script_checks.notes(tmp_path / "mine/app", promises_privacy=False) == []
+    assert "load all partitions" in script_checks.notes(tmp_path / "mine/app", {}, promises_privacy=False)[0]
 
 
 @pytest.mark.parametrize(
@@ -136,10 +139,10 @@ def test_a_script_in_a_directory_runs_as_a_module_if_it_imports_from_the_root(
 def test_a_server_without_a_first_model_is_told_about_releases(tmp_path: Path) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": CLIENT})
     app = tmp_path / "mine/app"
-    assert "initial_parameters" in script_checks.notes(app, {})[0]
-    assert not script_checks.notes(app, {"model": {"from": {"training": "earlier"}}})
+    assert "initial_parameters" in script_checks.notes(app, {}, promises_privacy=False)[0]
+    assert not script_checks.notes(app, {"model": {"from": {"training": "earlier"}}}, promises_privacy=False)
     (app / "server.py").write_text(f"{SERVER}FedAvg(initial_parameters=first)")
-    assert not script_checks.notes(app, {})
+    assert not script_checks.notes(app, {}, promises_privacy=False)
 
 
 def test_a_script_that_starts_all_processes_itself_is_refused_before_it_waits_for_them(
@@ -152,7 +155,7 @@ def test_a_script_that_starts_all_processes_itself_is_refused_before_it_waits_fo
 
 def test_a_client_with_torch_is_told_that_it_may_not_resume_exactly(tmp_path: Path) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": f"import net\n{CLIENT}", "net.py": "import torch.nn"})
-    (note,) = script_checks.notes(tmp_path / "mine/app")
+    (note,) = script_checks.notes(tmp_path / "mine/app", promises_privacy=False)
     assert "may not resume exactly" in note and "torch" in note
 
 
@@ -219,7 +222,10 @@ def test_numbered_scripts_get_an_edge_each(tmp_path: Path, names: list[str]) -> 
     assert app.scripts is not None and app.scripts.needs_edge_of_0_6
     node_configs = [edge.datasets[0].spec.node_config for edge in plan.edges]
     assert [app.scripts.choose_client(node_config).text for node_config in node_configs] == names
-    assert "needs partition-id; ask each owner" in script_checks.notes(tmp_path / "mine/app", {})[-1]
+    assert (
+        "needs partition-id; ask each owner"
+        in script_checks.notes(tmp_path / "mine/app", {}, promises_privacy=False)[-1]
+    )
     with pytest.raises(errors.InvalidProject, match="this edge has none"):
         app.scripts.choose_client({})
 
@@ -333,7 +339,9 @@ def test_an_app_that_imports_an_unlisted_package_gets_a_note(tmp_path: Path) -> 
 def test_a_simulation_is_warned_if_its_copies_draw_other_numbers(tmp_path: Path, code, expected) -> None:
     script = f"import flwr, numpy as np\n{code}\nflwr.simulation.start_simulation(num_clients=2)\n"
     create(tmp_path, {"main.py": script})
-    assert [note.partition(",")[0] for note in script_checks.notes(tmp_path / "mine/app")] == expected
+    assert [
+        note.partition(",")[0] for note in script_checks.notes(tmp_path / "mine/app", promises_privacy=False)
+    ] == expected
 
 
 def test_a_simulation_is_warned_of_what_keeps_its_copies_from_sharing_a_seed(tmp_path: Path) -> None:
@@ -343,7 +351,9 @@ def test_a_simulation_is_warned_of_what_keeps_its_copies_from_sharing_a_seed(tmp
     private = scenario.with_settings(plan, ['spec.privacy.differentialPrivacy.epsilon="3"'])
     assert "do not share a seed" not in " ".join(preflight.notes(plan))
     assert "do not share a seed" in " ".join(preflight.notes(private))
-    assert "Hanse 0.7.0 or older" in " ".join(script_checks.notes(tmp_path / "mine/app", {}))
+    assert "Hanse 0.7.0 or older" in " ".join(
+        script_checks.notes(tmp_path / "mine/app", {}, promises_privacy=False)
+    )
 
 
 @pytest.mark.parametrize(

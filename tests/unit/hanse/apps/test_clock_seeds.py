@@ -10,7 +10,7 @@ IMPORTS = "import random, time, torch\nimport numpy as np\nfrom datetime import 
 
 def list_notes(place, server: str, client: str = "") -> list[str]:
     files = federations.SimulationFiles({}, server_app=IMPORTS + server, client_app=IMPORTS + client)
-    return script_checks.notes(files.write(place) / "app")
+    return script_checks.notes(files.write(place) / "app", promises_privacy=False)
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ def test_the_agent_ignores_its_own_keys_and_says_so(key: str) -> None:
     assert offer.node_config == {"data": "x"}
     assert key in " ".join(offers.list_ignored(spec))
     request = reviews.build_approval_request(
-        trainers.REQUEST, "r", [], dt.datetime.now(dt.UTC), node_config=offer.node_config
+        trainers.REQUEST, "r", [], dt.datetime.now(dt.UTC), node_config=offer.node_config, protection=None
     )
     assert not request.check.private and not request.check.masked
 

@@ -36,7 +36,9 @@ async def waiting_edge(place: Path) -> simulated_edges.Simulated:
         apps_directory=place / "apps",
         audit_directory=place / files.DIRECTORY,
     )
-    asked = reviews.build_approval_request(REQUEST, "asks", [POLICY], dt.datetime.now(dt.UTC))
+    asked = reviews.build_approval_request(
+        REQUEST, "asks", [POLICY], dt.datetime.now(dt.UTC), protection=None
+    )
     report = owner_report.Writer(edge_reports.file(place / "run", "zurich"), places)
     await report.write(owner_files.Resources(policies=(POLICY,)), {}, {"mine": [asked]}, {})
     return simulated_edges.Simulated(Session(), place / "run", "zurich")

@@ -35,7 +35,7 @@ def combined(kind: str, arrays: dict[str, Any], plan: messages.Plan, app: AppRep
     current = rules.Round(messages.View(offers=offers))
     sent = fakes.message("a-2", arrays, kind)
     messages.attach(sent.header, plan)
-    request = reading.read_request(sent, members.UNLIMITED, examples=1, is_last_round=False)
+    request = reading.read_request(sent, members.UNLIMITED, examples=1, is_last_round=False, filter_names=())
     request = dataclasses.replace(request, has_all_metrics=plan.has_own_arrays)
     if plan.has_only_own_arrays:
         request = dataclasses.replace(request, unchanged=dataclasses.replace(request.unchanged, arrays=()))

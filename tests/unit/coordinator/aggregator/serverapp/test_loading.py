@@ -36,7 +36,7 @@ def test_every_stock_strategy_builds_from_a_manifest(name: str, tmp_path: Path) 
         parameters["client-learning-rate"] = 0.1
     if name == "FedXgbCyclic":
         parameters = {}
-    loading.from_strategy(loading.StrategySpec(name, 1, parameters))
+    loading.from_strategy(loading.StrategySpec(name, 1, parameters), attested_app=None)
     built = loading.build(name, {key.replace("-", "_"): value for key, value in parameters.items()})
     if parameters:
         assert (built.min_train_nodes, built.weighted_by_key) == (3, "n")  # type: ignore[attr-defined]
@@ -48,7 +48,7 @@ def test_a_wrapper_builds_from_a_manifest(name: str, tmp_path: Path) -> None:
     parameters = {"noise-multiplier": 0.3, "num-sampled-clients": 20}
     if "Fixed" in name:
         parameters["clipping-norm"] = 0.5
-    loading.from_strategy(loading.StrategySpec(name, 1, parameters))
+    loading.from_strategy(loading.StrategySpec(name, 1, parameters), attested_app=None)
     arguments = {key.replace("-", "_"): value for key, value in parameters.items()}
     inner = {"strategy": "FedProx", "strategy.proximal_mu": 0.25, "strategy.min_train_nodes": 3}
     built = loading.build(name, {**arguments, **inner}).strategy  # type: ignore[attr-defined]
@@ -62,7 +62,7 @@ def test_fedbuff_builds_from_a_manifest(tmp_path: Path) -> None:
     from FedAvg.
     """
     parameters = {"buffer-size": 3, "concurrency": 5, "server-learning-rate": 0.5, "fraction-evaluate": 0.5}
-    loading.from_strategy(loading.StrategySpec("FedBuff", 1, parameters))
+    loading.from_strategy(loading.StrategySpec("FedBuff", 1, parameters), attested_app=None)
     built = loading.build("FedBuff", {key.replace("-", "_"): value for key, value in parameters.items()})
     assert (built.buffer_size, built.concurrency, built.fraction_evaluate) == (3, 5, 0.5)  # type: ignore[attr-defined]
 
@@ -82,7 +82,7 @@ def test_a_wrong_strategy_is_one_sentence(
 ) -> None:
     """It names what is wrong and what there is."""
     with pytest.raises(loading.StrategyInvalidError, match=want):
-        loading.from_strategy(loading.StrategySpec(name, 1, parameters))
+        loading.from_strategy(loading.StrategySpec(name, 1, parameters), attested_app=None)
 
 
 class Client(NumPyClient):
@@ -120,7 +120,7 @@ def run(
         federation.client("zurich", answer)
         federation.started()
         spec = loading.StrategySpec("FedAvg", 1, {**nodes, **parameters})
-        server_app = loading.from_strategy(spec)
+        server_app = loading.from_strategy(spec, attested_app=None)
         server_app(federation.grid, host.make_context(fakes.RUN_ID, 1, {}, {}))
     return sent
 

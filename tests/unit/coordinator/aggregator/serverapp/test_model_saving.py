@@ -41,7 +41,7 @@ def store_after(failures: int, reason: str, directory: Path) -> final_report.Fin
                 in_the_way.unlink()
 
     spec = training.FederatedTrainingSpec.model_validate(SPEC)
-    saver = model_saving.ModelSaver(settings, spec, progress, changed)
+    saver = model_saving.ModelSaver(settings, spec, progress, changed, models_in_use=lambda: None)
     ended = final_report.build(reason, "It has ended.")
     return saver.store(ended, ArrayRecord([np.ones(2)]), 5, model_saving.Origin({}))
 

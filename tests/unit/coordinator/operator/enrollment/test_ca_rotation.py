@@ -62,15 +62,15 @@ def test_a_secret_of_an_earlier_release_opens_and_stays_unchanged() -> None:
     secret = {"data": {name: base64.b64encode(pem).decode() for name, pem in files.items()}}
     keyring = ca_secrets.read(secret["data"], DOMAIN).keyring
     assert (keyring.phase, keyring.bundle_pem) == (Phase.STABLE, files["ca.crt"])
-    assert ca_secrets.written(secret, keyring)["data"] == secret["data"]
+    assert ca_secrets.written(secret, keyring, keeps_copy=False)["data"] == secret["data"]
 
 
 def test_the_secret_keeps_the_old_ca_in_its_place_until_it_is_retired() -> None:
     secret: dict[str, Any] = {}
     for keyring in (STABLE, PREPARED, PUBLISHED, SIGNING, RETIRED):
-        secret = ca_secrets.written(secret, keyring)
+        secret = ca_secrets.written(secret, keyring, keeps_copy=False)
         stored = ca_secrets.read(secret["data"], DOMAIN)
-        assert ca_secrets.written({}, stored.keyring)["data"] == secret["data"]
+        assert ca_secrets.written({}, stored.keyring, keeps_copy=False)["data"] == secret["data"]
         assert stored.supplied.certificate == (NEW if keyring is RETIRED else OLD).certificate
 
 
@@ -81,7 +81,9 @@ def test_a_later_key_in_the_secret_is_a_successor_and_an_earlier_one_is_a_restor
     kept: Any, supplied: Any, phase: Phase, signer: Any
 ) -> None:
     data = ca_secrets.written({}, Keyring(kept), keeps_copy=True)["data"]
-    stored = ca_secrets.read(data | ca_secrets.written({}, Keyring(supplied))["data"], DOMAIN)
+    stored = ca_secrets.read(
+        data | ca_secrets.written({}, Keyring(supplied), keeps_copy=False)["data"], DOMAIN
+    )
     keyring = ca_rotation.adopt(stored.keyring, stored.supplied, NOW)
     assert (keyring.phase, keyring.signer.certificate) == (phase, signer.certificate)
 

@@ -41,7 +41,7 @@ def test_a_record_survives_its_secret(record: tokens.TokenRecord) -> None:
 
 def test_the_token_itself_is_not_in_it() -> None:
     """Whoever reads the Secret cannot join with it."""
-    token, record = tokens.create(bytes(range(37)), expires_at=EXPIRES)
+    token, record = tokens.create(bytes(range(37)), expires_at=EXPIRES, approves=False)
     data = token_secrets.data_of(record)
     assert all(token.secret not in base64.b64decode(value).decode() for value in data.values())
 

@@ -23,7 +23,7 @@ KEY, OTHER_KEY = "a" * 64, "b" * 64
 def make(seed: int = 1) -> tuple[tokens.Token, tokens.TokenRecord]:
     """A token good for an hour."""
     random_bytes = bytes([seed]) * (tokens.ID_BYTES + tokens.SECRET_BYTES)
-    return tokens.create(random_bytes, expires_at=NOW + dt.timedelta(hours=1))
+    return tokens.create(random_bytes, expires_at=NOW + dt.timedelta(hours=1), approves=False)
 
 
 TOKEN, RECORD = make()

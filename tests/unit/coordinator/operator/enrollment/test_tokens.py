@@ -21,7 +21,7 @@ KEY, OTHER_KEY = "a" * 64, "b" * 64
 
 
 def make(entropy: bytes = ENTROPY, **options: Any) -> tuple[tokens.Token, tokens.TokenRecord]:
-    return tokens.create(entropy, **({"expires_at": NOW + timedelta(hours=1)} | options))
+    return tokens.create(entropy, **({"expires_at": NOW + timedelta(hours=1), "approves": False} | options))
 
 
 def redeem(

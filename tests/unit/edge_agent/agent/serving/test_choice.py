@@ -52,17 +52,19 @@ def test_a_newer_model(
     stored = {"hospitals.20": choice.Evaluation()} | (
         {} if evaluation is None else {"hospitals.21": evaluation}
     )
-    chosen = choice.choose(record("21", "hospitals.20", stored, **rollout))
+    chosen = choice.choose(record("21", "hospitals.20", stored, **rollout), allows_baseline=True)
     assert (chosen.serves, chosen.state) == (serves, state)
     assert chosen.needed == ("hospitals.21" if state == "WaitingForModel" else "")
 
 
 def test_the_first_model_and_an_earlier_one() -> None:
     """The first model needs no comparison, nor does a version that the spec names."""
-    assert choice.choose(record("20", metric="auc")).needed == "hospitals.20"
+    assert choice.choose(record("20", metric="auc"), allows_baseline=True).needed == "hospitals.20"
     stored = {"hospitals.20": choice.Evaluation("auc", "0.1"), "hospitals.21": choice.Evaluation()}
-    assert choice.choose(record("20", "", stored, metric="auc")).serves == "hospitals.20"
-    assert choice.choose(record("20", "hospitals.21", stored)).serves == "hospitals.20"
+    assert (
+        choice.choose(record("20", "", stored, metric="auc"), allows_baseline=True).serves == "hospitals.20"
+    )
+    assert choice.choose(record("20", "hospitals.21", stored), allows_baseline=True).serves == "hospitals.20"
 
 
 @pytest.mark.parametrize(("metric", "serves"), [("auc", "hospitals.21"), ("loss", "hospitals.20")])
@@ -76,9 +78,11 @@ def test_a_baseline_that_cannot_run_again_counts_with_its_last_value(metric: str
     current = dataclasses.replace(
         of_older_hub, wanted=dataclasses.replace(of_older_hub.wanted, versions=versions)
     )
-    assert choice.choose(current).needed == "hospitals.20"
+    assert choice.choose(current, allows_baseline=True).needed == "hospitals.20"
     assert (
-        choice.choose(current, allows_baseline=False).serves == choice.choose(of_older_hub).serves == serves
+        choice.choose(current, allows_baseline=False).serves
+        == choice.choose(of_older_hub, allows_baseline=True).serves
+        == serves
     )
 
 

@@ -70,7 +70,9 @@ def test_a_model_that_a_client_has_not_found_is_requested_again() -> None:
     record = claim_layout.make_room(build_record(2, 1), "wear.2", "1")
     for name, seen in (("wear.2", ["wear.2"]), ("wear.1", [])):
         after = evaluate(record, name, *seen)
-        assert choice.choose(after).needed == "wear.1" and not bookkeeping.is_stored(after, "wear.1")
+        assert choice.choose(after, allows_baseline=True).needed == "wear.1" and not bookkeeping.is_stored(
+            after, "wear.1"
+        )
 
 
 def test_workspaces_stay_as_long_as_their_models_do() -> None:

@@ -172,7 +172,7 @@ def test_the_review_begins_with_whom_the_owner_must_trust(tmp_path: Path, templa
 
 def review_study(directory: Path, **settings: str) -> reviewing.Review:
     asked = dataclasses.replace(trainers.REQUEST, run_config=json.dumps(STUDY | settings))
-    request = reviews.build_approval_request(asked, "r", [], dt.datetime.now(dt.UTC))
+    request = reviews.build_approval_request(asked, "r", [], dt.datetime.now(dt.UTC), protection=None)
     app = app_reviews.App(b"", new_app(directory, "study"))
     return reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app))
 
@@ -259,7 +259,7 @@ def review_under(rule: dict, files: dict[str, bytes], run_config: dict, **asked:
     training = dataclasses.replace(
         trainers.REQUEST, run_config=json.dumps(run_config), privacy=privacy, **asked
     )
-    request = reviews.build_approval_request(training, "read", owners, trainers.NOW)
+    request = reviews.build_approval_request(training, "read", owners, trainers.NOW, protection=None)
     app = app_reviews.App(b"", files)
     return reviewing.Review("a/b", "p", request, app, template=known_templates.closest(app))
 
