@@ -64,6 +64,8 @@ async def find_relay(
     """
     if not (throttle or _may_be_filtered(address)):
         return ""
+    if not addresses.is_host_port(address):
+        raise OSError(f"a bandwidth limit needs the hub's address as HOST:PORT, and not {address[:80]!r}")
     hub = _hub_at(address)
     hub.ips, hub.proxy = tuple(ips), proxies.choose(address, os.environ)
     if not _may_be_filtered(address):

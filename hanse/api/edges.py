@@ -14,7 +14,7 @@ from hanse.api_server import kube_api
 from hanse.edge import access
 from hanse.edge.audit import audit_logs, audit_reports, audit_sources, budgets
 from hanse.edge.datasets import reloads, uploads
-from hanse.edge.membership import edge_manifests, joining, leaving
+from hanse.edge.membership import bandwidth_limits, edge_manifests, joining, leaving
 from hanse.edge.reviews import approvals, halts, policy_trials, stops
 from hanse.session import time_spans
 from hanse.session.errors import Refused
@@ -51,6 +51,8 @@ class Edge:
         client_state: Literal["claim", "pod"] | None = None,
         storage_class: str = "",
         proxy: str = "",
+        upload_limit: str = "",
+        download_limit: str = "",
         pull_secret: str = "",
         skip_checks: bool = False,
         replace_hub: bool = False,
@@ -79,6 +81,7 @@ class Edge:
                 pull_secret=pull_secret,
                 replaces_hub=replace_hub,
                 may_rename=True,
+                bandwidth=bandwidth_limits.check(upload_limit, download_limit),
             )
             session.run(joining.join, request, timeout=time_spans.seconds(timeout), skip_checks=skip_checks)
 

@@ -16,14 +16,13 @@ from federation.kube import client
 from federation.trust import identity as identities
 from hanse.api_server import kube_api
 from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
-from hanse.session.errors import Failed
+from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 from tests.fakes import certificates, running_hub, terminal
 from tests.loopback.agent import join_steps
 from tests.loopback.agent.member_edges import ALSO_FOR_ZURICH, FOR_ZURICH, Edge
 
 hub, cluster = running_hub.hub, terminal.cluster
-pytestmark = pytest.mark.controlplane
 
 
 def request_for(hub: running_hub.LocalHub, token: int, name: str, namespace: str) -> joining.Request:
@@ -44,6 +43,7 @@ async def join(api: client.Client, request: joining.Request, **options: bool) ->
     await joining.join(Session().with_api(api), request, timeout=0.01, **options)
 
 
+@pytest.mark.controlplane
 async def test_a_rejected_token_installs_nothing_and_renames_no_member(api, hub, tmp_path) -> None:
     await use_token(hub, tmp_path / "zurich")
     used = request_for(hub, FOR_ZURICH, "zurich", "checked")
@@ -102,6 +102,7 @@ async def test_a_hub_that_does_not_answer_refuses_nothing() -> None:
         assert (await name_check.check(invitation)).startswith(f"no hub answers at {address}")
 
 
+@pytest.mark.controlplane
 def test_a_terminal_asks_before_a_rename_and_a_script_is_told(cluster: terminal.Terminal) -> None:
     address = "127.0.0.1:1"
     join_steps.join(cluster, address, "a", "renamed")
@@ -130,3 +131,54 @@ async def test_a_key_from_another_federation_does_not_skip_the_check(hub, tmp_pa
         await name_check.check(invitation, leftover)
     of_this_hub = dataclasses.replace(leftover, certified_pins=(hub.endpoints.ca_pin,))
     assert await name_check.check(invitation, of_this_hub) == ""
+
+
+async def test_a_token_fails_and_a_taken_name_is_refused_as_scripts_expect(hub, tmp_path) -> None:
+    async def check(token: int, name: str, installed_name: str = "") -> str:
+        installation = installed.Installed({"cluster": installed_name} if installed_name else {})
+        invitation = joining.invitation(request_for(hub, token, name, "hanse"), installation)
+        return await name_check.check(invitation, installation if installed_name else None)
+
+    assert await check(FOR_ZURICH, "zurich") == ""
+    await use_token(hub, tmp_path / "zurich")  # the check has left it valid
+    for installed_name in ("", "basel"):
+        with pytest.raises(Failed, match=r"^nothing was installed: .*was used already"):
+            await check(FOR_ZURICH, "zurich", installed_name)
+    with pytest.raises(Failed, match="is for another cluster"):
+        await check(ALSO_FOR_ZURICH, "geneva", "geneva")
+    with pytest.raises(Refused, match=r"^nothing was installed: .*zurich"):
+        await check(0, "zurich")
+
+
+async def test_a_member_and_an_edge_behind_a_proxy_leave_the_token_to_the_agent(hub, tmp_path) -> None:
+    await use_token(hub, tmp_path / "zurich")
+    used = joining.invitation(request_for(hub, FOR_ZURICH, "zurich", "hanse"), installed.Installed())
+    assert await name_check.check(dataclasses.replace(used, is_member=True)) == ""
+    assert await name_check.check(dataclasses.replace(used, proxy="http://127.0.0.1:1")) == ""
+
+
+@pytest.mark.parametrize(
+    ("name", "has_joined", "other_hub", "is_rename"),
+    [
+        ("basel", True, False, True),
+        ("zurich", True, False, False),
+        ("bern", True, False, False),
+        ("basel", False, False, False),
+        ("basel", True, True, False),
+    ],
+)
+def test_only_a_new_name_for_a_member_needs_consent(name, has_joined, other_hub, is_rename) -> None:
+    settings = {"cluster": "bern", "enrollment_address": "first.example:443", "ca_pin": "sha256:" + "a" * 64}
+    installation = installed.Installed(settings, has_joined=has_joined, certified_name="zurich")
+    address, pin = ("second.example:443", "sha256:" + "b" * 64) if other_hub else ("", "")
+    request = joining.Request(address, "hanse_abcdefgh." + "x" * 43, pin, name)
+    invitation = joining.invitation(request, installation)
+    consequence = joining.check_rename(
+        dataclasses.replace(request, may_rename=True), invitation, installation
+    )
+    assert consequence.startswith('This edge is the member "zurich"') == is_rename == bool(consequence)
+    if is_rename:
+        with pytest.raises(joining.OtherName, match='offers its datasets as "basel"'):
+            joining.check_rename(request, invitation, installation)
+    else:
+        assert joining.check_rename(request, invitation, installation) == ""
