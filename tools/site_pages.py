@@ -45,7 +45,9 @@ def on_files(files, config):
         files.append(File.generated(config, name, abs_src_path=str(ROOT / source)))
     with tarfile.open(MERMAID_PACKAGE) as package:
         for name, member in MERMAID_FILES.items():
-            files.append(File.generated(config, name, content=package.extractfile(f"package/{member}").read()))
+            files.append(
+                File.generated(config, name, content=package.extractfile(f"package/{member}").read())
+            )
     return files
 
 

@@ -105,7 +105,7 @@ def read_card(directory: pathlib.Path) -> cards.Card:
     """Return the card in a directory. Raises: ModelUnreadable, OSError."""
     file = directory / CARD
     if not file.is_file():
-        raise ModelUnreadable(f"{directory}: there is no {CARD}; name the directory of a stored model")
+        raise ModelUnreadable(f"{directory}: there is no {CARD}; pass the directory of a stored model")
     try:
         return cards.parse(file.read_bytes())
     except ValueError as error:

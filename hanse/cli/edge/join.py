@@ -201,10 +201,10 @@ def join(
         }
         if cluster_options := [option for option, value in for_clusters.items() if value]:
             raise Refused(
-                f"{cluster_options[0]} is only for a cluster; leave it out, or name one with --kubeconfig"
+                f"{cluster_options[0]} is only for a cluster; omit it, or choose one with --kubeconfig"
             )
         if session.names_cluster:
-            raise Refused("--machine joins this machine; leave out --kubeconfig and --context")
+            raise Refused("--machine joins this machine; omit --kubeconfig and --context")
         labelled = None if labels is None else parsed_labels(labels)
         in_foreground = foreground or (on_machine is not None and not on_machine.is_service)
         request = joining.Request(
@@ -214,7 +214,7 @@ def join(
         return
     if only_setup:
         if apply:
-            raise Refused("--only-setup prints and --apply applies everything; leave one of the two out")
+            raise Refused("--only-setup prints and --apply applies everything; omit one of the two")
         _print(edge_manifests.setup(namespace=namespace), form)
         return
     request = joining.Request(

@@ -121,7 +121,8 @@ def _unpacked(request: Request) -> Request:
         return request
     if not (match := re.fullmatch(r"([^@]+)@([^/]+)/([^/]*)/([^/]+)", word)):  # never show a part of a secret
         raise Refused(
-            "the token lacks the hub's address; use the whole command that `hanse token create` prints"
+            "the token does not contain the hub's address; use the whole command that `hanse token create` "
+            "prints"
         )
     token, hub, name, ca_hash = match.groups()
     return dataclasses.replace(
@@ -258,7 +259,7 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     api, namespace, report = session.api, request.namespace, session.reporter.progress
     if await installed.is_hub(api):
         report(
-            "this cluster is a hub: to join another cluster, name its kubeconfig with --kubeconfig or "
+            "this cluster is a hub: to join another cluster, pass its kubeconfig with --kubeconfig or "
             "KUBECONFIG"
         )
     await join_progress.wait_for_deleted_namespace(api, namespace, report, timeout)

@@ -896,7 +896,7 @@ def test_who_joins_with_the_hubs_kubeconfig_is_warned(cluster: Terminal) -> None
     )  # fmt: skip
     warned = cluster.hanse("join", "--apply", "-n", "never-there")
     assert warned.exit_code == 2
-    assert warned.stderr.startswith("this cluster is a hub: to join another cluster, name its kubeconfig")
+    assert warned.stderr.startswith("this cluster is a hub: to join another cluster, pass its kubeconfig")
     cluster.do(lambda api: api.delete("Deployment", "hanse-coordinator", "hanse-system"))
     assert "is a hub" not in cluster.hanse("join", "--apply", "-n", "never-there").stderr
 

@@ -45,7 +45,7 @@ def test_the_printed_command_gets_a_prediction(tmp_path: Path, start: conftest.S
     ("arguments", "why"),
     [
         (["nowhere"], "nowhere: no such directory; give the directory of a run"),
-        (["unable"], "unable: there is no card.json; name the directory of a stored model"),
+        (["unable"], "unable: there is no card.json; pass the directory of a stored model"),
         (["run", "--app", "nowhere"], "there is no app directory nowhere"),
         (["run", "--app", "unable"], "names no predictor; add [tool.hanse] with predictor"),
         (["own"], "own: the app's pyproject.toml names no predictor; add [tool.hanse] with predictor"),

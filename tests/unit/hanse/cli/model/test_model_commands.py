@@ -74,7 +74,7 @@ def test_rounds_and_models_find_the_same_simulation(here: Path) -> None:
         assert json.loads(described.stdout)["configuration"]["runConfig"]["lr"] == {1: 0.1, 2: 0.3}[number]
         assert described.stderr == rounds.stderr
         assert ("hanse-runs/heart-2" in rounds.stderr) == (typed == "heart")
-    for typed, want in (("hanse-runs/heart-9", "no such simulation"), ("heart-3", "name the directory of a")):
+    for typed, want in (("hanse-runs/heart-9", "no such simulation"), ("heart-3", "pass the directory of a")):
         for command in (["trainings", "rounds"], ["models", "describe"]):
             refused = testing.CliRunner().invoke(root.app, [*command, typed])
             assert (refused.exit_code, want in refused.stderr) == (2, True)
