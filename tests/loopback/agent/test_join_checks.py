@@ -10,15 +10,17 @@ import socket
 import subprocess
 import sys
 
+import grpc.aio
 import pytest
 
 from federation.kube import client
+from federation.trust import bundle
 from federation.trust import identity as identities
 from hanse.api_server import kube_api
 from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
-from tests.fakes import certificates, running_hub, terminal
+from tests.fakes import certificates, enrollment_server, running_hub, terminal
 from tests.loopback.agent import join_steps
 from tests.loopback.agent.member_edges import ALSO_FOR_ZURICH, FOR_ZURICH, Edge
 
@@ -182,3 +184,35 @@ def test_only_a_new_name_for_a_member_needs_consent(name, has_joined, other_hub,
             joining.check_rename(request, invitation, installation)
     else:
         assert joining.check_rename(request, invitation, installation) == ""
+
+
+async def test_a_hub_that_only_pods_can_resolve_is_not_asked() -> None:
+    token, pin = "hanse_abcdefgh." + "x" * 43, "sha256:" + "a" * 64
+    invitation = edge_manifests.Invitation("hanse-door.hanse-system.svc:443", token, pin, "basel")
+    assert await name_check.check(invitation) == ""
+
+
+def test_a_member_without_a_readable_certificate_has_the_name_of_its_settings() -> None:
+    invitation = edge_manifests.Invitation(
+        "first.example:443", "hanse_abcdefgh." + "x" * 43, "sha256:" + "a" * 64, "basel"
+    )
+    same_hub = installed.Installed({"cluster": "bern", "ca_pin": invitation.ca_hash}, has_joined=True)
+    assert 'the member "bern"' in joining.describe_rename(invitation, same_hub)
+
+
+async def test_a_call_that_fails_without_a_denial_refuses_nothing(tmp_path: pathlib.Path) -> None:
+    authority = certificates.Authority()
+    stored = authority.server(enrollment_server.HUB).directory(tmp_path)
+    server = grpc.aio.server()  # it has the hub's certificate, but no services
+    port = server.add_secure_port("127.0.0.1:0", stored.server_credentials(require_clients=False))
+    await server.start()
+    try:
+        (pin,) = bundle.pins(stored.read().bundle_pem)
+        invitation = edge_manifests.Invitation(
+            f"127.0.0.1:{port}", "hanse_abcdefgh." + "x" * 43, pin, "basel"
+        )
+        assert (await name_check.check(invitation)).startswith(
+            f"no hub answers at 127.0.0.1:{port}: UNIMPLEMENTED"
+        )
+    finally:
+        await server.stop(None)

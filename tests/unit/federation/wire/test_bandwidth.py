@@ -50,9 +50,12 @@ def test_read_takes_each_direction_from_its_file_and_fails_closed(tmp_path: Path
     assert not rates.read(tmp_path / "absent")
     (tmp_path / "download").write_text("2Mbit\n")
     assert rates.read(tmp_path) == rates.Limit(upload=0, download=2_000_000)
-    (tmp_path / "upload").write_text("2 MB")
-    with pytest.raises(rates.InvalidRate, match="upload"):
-        rates.read(tmp_path)
+    (tmp_path / "upload").write_text("\n")
+    assert rates.read(tmp_path).upload == 0
+    for content in (b"2 MB", b"\xff2M"):
+        (tmp_path / "upload").write_bytes(content)
+        with pytest.raises(rates.InvalidRate, match="upload"):
+            rates.read(tmp_path)
 
 
 def test_no_limit_changes_no_option_and_no_chunk() -> None:
