@@ -71,7 +71,7 @@ def test_simulate_locks_by_itself_and_serve_needs_no_index(
 
     server = start("serve", tmp_path / "run", "--port", 0, environment={**variables, "UV_OFFLINE": "1"})
     server.until(lambda: "for a form" in server.stdout, "it prints the command")
-    command = re.findall(r"(?m)^ask it +(curl .*)$", server.stdout)[0]
+    command = re.findall(r"(?m)^query it +(curl .*)$", server.stdout)[0]
     assert json.loads(subprocess.check_output(["bash", "-c", command]))["outputs"]
 
 

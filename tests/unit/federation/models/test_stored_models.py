@@ -88,7 +88,7 @@ def test_bfloat16_becomes_float32(tmp_path: Path) -> None:
         (stored_models.MODEL, None, "no model.safetensors beside card.json"),
         (stored_models.CARD, b"no card", "is not JSON"),
         (stored_models.CARD, b"[]", "is not a model card"),
-        (stored_models.CARD, None, "name the directory of a stored model"),
+        (stored_models.CARD, None, "pass the directory of a stored model"),
         (stored_models.APP, b"another", "has the digest"),
     ],
 )
