@@ -25,11 +25,12 @@ from edge_agent.agent import (
     lifecycle,
 )
 from edge_agent.agent import decider as deciders
-from edge_agent.agent.clients import app_downloads, app_environments, client_workloads
+from edge_agent.agent.clients import app_downloads, app_environments, client_workloads, private_settings
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import reasons
+from federation.apps import errors as app_errors
 from federation.runtime import interface
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
@@ -223,6 +224,10 @@ class ClientRunner:
                 )
             offer = deciders.adapt_offer(offer, instruction.decision)
             await self._ensure_app(instruction.assignment)
+            if instruction.decision.privacy is not None:
+                await asyncio.to_thread(
+                    private_settings.check, self._backend.bundle_store, instruction.assignment
+                )
             await self._ensure_environment(instruction.assignment)
             workload = await self._backend.workload(
                 self._decider.hub, instruction.assignment, instruction.decision, offer
@@ -246,6 +251,9 @@ class ClientRunner:
             if error.may_retry:
                 raise
             self._report_no_start(instruction.uid, error.reason, error.message)
+        except app_errors.NotForPrivateData as error:
+            detail = f"{error}. The edge refused the training"  # the number of restarts may follow
+            self._report_no_start(instruction.uid, reasons.ClusterReason.APP_NOT_LOADABLE, detail)
         except app_environments.NoEnvironment as error:
             self._report_no_start(instruction.uid, reasons.ClusterReason.APP_NOT_LOADABLE, str(error))
         except offers.DatasetUnavailable as error:

@@ -84,10 +84,6 @@ def prepare_app(config: client_config.ClientConfig) -> tuple[str, RunConfig]:
     environment.link_files(directory)
     described = app_config.load(directory)
     run_config = app_config.merge(described.defaults, config.run_config)
-    if config.node_config.get(owner_settings.PRIVATE):
-        app_config.check_for_private_data(
-            app_config.read_project(directory / app_config.PROJECT_FILE), run_config
-        )
     if described.data_at:
         data_links.create(directory, described.data_at, config.node_config)
     os.chdir(directory)

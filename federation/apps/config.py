@@ -16,7 +16,7 @@ import tomllib
 from collections.abc import Mapping
 from typing import Any
 
-from federation.api.text import typing_slips
+from federation.api.text import typing_slips, untrusted_text
 from federation.apps import data_links, errors
 from federation.apps import scripts as app_scripts
 
@@ -133,22 +133,21 @@ def about_idle_keys(directory: pathlib.Path, overrides: Mapping[str, Any]) -> li
     return []
 
 
-def check_for_private_data(project: Mapping[str, Any], run_config: Mapping[str, Any]) -> None:
+def check_for_private_data(project: Mapping[str, Any], overrides: Mapping[str, Any]) -> None:
     """Refuse the settings that a parsed `pyproject.toml` lists in `[tool.hanse.not-private]`, if they are on.
-
-    The app cannot refuse them itself. On a private dataset, a copy that fails counts as one that changes
-    nothing, so the training would spend the owner's budget on noise.
 
     Raises:
         NotForPrivateData: With the reason that the app gives.
+        InvalidProject: The run config is malformed.
     """
     match project:
         case {"tool": {"hanse": {"not-private": dict(reasons)}}}:
+            defaults = _table(project, pathlib.Path(PROJECT_FILE), "tool", "flwr", "app", "config")
+            run_config = flatten(defaults) | flatten(overrides)
             for key, reason in reasons.items():
                 if run_config.get(key):
-                    raise errors.NotForPrivateData(
-                        f"run config {key} cannot be used with a private dataset, because {reason}; remove it"
-                    )
+                    refusal = f"run config {key} cannot be used with a private dataset, because {reason}"
+                    raise errors.NotForPrivateData(f"{untrusted_text.one_line(refusal, 400)}; remove it")
 
 
 def source_root(directory: pathlib.Path, reference: str) -> pathlib.Path:

@@ -50,6 +50,10 @@ class BundleStore(Protocol):
 
     def holds(self, digest: str) -> bool: ...
 
+    def read_project(self, digest: str) -> bytes:
+        """Return the `pyproject.toml` of a stored app. Raises: federation.apps.errors.AppError, OSError."""
+        ...
+
     def put(self, digest: str, data: bytes) -> None:
         """Store an app whose digest has been verified.
 
@@ -72,6 +76,10 @@ class Unpacked:
 
     def holds(self, digest: str) -> bool:
         return self.path(digest).is_dir()
+
+    def read_project(self, digest: str) -> bytes:
+        file = self.path(digest) / bundle.PROJECT_FILE
+        return file.read_bytes() if file.is_file() else b""
 
     def put(self, digest: str, data: bytes) -> None:
         bundle.check_code(data)
@@ -99,6 +107,9 @@ class Archives:
 
     def holds(self, digest: str) -> bool:
         return self._path(digest).is_file()
+
+    def read_project(self, digest: str) -> bytes:
+        return bundle.read(self.read(digest)).get(bundle.PROJECT_FILE, b"")
 
     def put(self, digest: str, data: bytes) -> None:
         """Store the archive, after checking that a client can unpack it."""

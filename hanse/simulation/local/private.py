@@ -85,11 +85,9 @@ def check_settings(plan: scenario.Scenario) -> None:
     if plan.app_directory is None or not any(edge in selected for edge, _ in protections(plan)):
         return
     try:
-        run_config = app_config.merge(
-            app_config.load(plan.app_directory).defaults, plan.training.spec.app.run_config
-        )
+        app_config.load(plan.app_directory)  # a missing or invalid app gets its usual message
         project = app_config.read_project(plan.app_directory / app_config.PROJECT_FILE)
-        app_config.check_for_private_data(project, run_config)
+        app_config.check_for_private_data(project, plan.training.spec.app.run_config)
     except app_errors.AppError as error:
         raise SimulationError(f"{plan.title}: {error}") from error
 

@@ -79,7 +79,6 @@ def test_a_time_that_cannot_work_is_refused(tmp_path: Path, options: dict, cause
     assert not (tmp_path / "project").exists()
 
 
-@pytest.mark.promise("A private dataset refuses time before it spends any budget, and says why")
 def test_a_private_dataset_refuses_the_time_but_not_the_other_settings(tmp_path: Path) -> None:
     plan = scenario.read(hanse.new(tmp_path / "project", partition=write(tmp_path), time="taken"))
     private.check_settings(plan)
