@@ -30,7 +30,6 @@ from edge_agent.agent.datasets import offers
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import reasons
-from federation.apps import errors as app_errors
 from federation.runtime import interface
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
@@ -251,9 +250,6 @@ class ClientRunner:
             if error.may_retry:
                 raise
             self._report_no_start(instruction.uid, error.reason, error.message)
-        except app_errors.NotForPrivateData as error:
-            detail = f"{error}. The edge refused the training"  # the number of restarts may follow
-            self._report_no_start(instruction.uid, reasons.ClusterReason.APP_NOT_LOADABLE, detail)
         except app_environments.NoEnvironment as error:
             self._report_no_start(instruction.uid, reasons.ClusterReason.APP_NOT_LOADABLE, str(error))
         except offers.DatasetUnavailable as error:

@@ -24,7 +24,7 @@ _RUN_CONFIG = """
       task: {task}  # classification or regression (default: the values of the label decide)
       ignore: {ignore}  # columns that the model must not see, separated by commas
       person: {person}  # a column such as a patient's number; a person's rows are all held out, or none
-      time: {time}  # for readings over time, their column of times; each edge then holds out its latest rows
+      {time}  # for readings over time, their column of times; each edge then holds out its latest rows
       # threshold: 0.2  # with two classes, predict the positive one from this probability on
       # folds: 5  # for cross-validation with `hanse simulate . --sweep fold=0,1,2,3,4`
       # categories: "ward, diagnosis"  # columns whose numbers are codes
@@ -85,7 +85,7 @@ class Template(enum.StrEnum):
         rounds = _ROUNDS if self is not Template.SKLEARN else _WIDE_ROUNDS if is_wide else _NEWTON_ROUNDS
         texts = (table.label, table.task, settings.listed(table.ignored), table.person) if table else [""] * 4
         label, task, ignore, person = map(json.dumps, texts)
-        time = json.dumps(table.time if table else "")
+        time = f"time: {json.dumps(table.time)}" if table and table.time else "# time: stamp"
         return _RUN_CONFIG.format(
             rounds=rounds, label=label, task=task, ignore=ignore, person=person, time=time
         )
