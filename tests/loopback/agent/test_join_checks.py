@@ -16,7 +16,7 @@ import pytest
 from federation.kube import client
 from federation.trust import bundle
 from federation.trust import identity as identities
-from hanse.api_server import kube_api
+from hanse.api_server import kube_api, lab_addresses
 from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -216,3 +216,9 @@ async def test_a_call_that_fails_without_a_denial_refuses_nothing(tmp_path: path
         )
     finally:
         await server.stop(None)
+
+
+async def test_the_hub_of_a_lab_is_left_to_the_agent(hub, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(lab_addresses, "_OF_KIND", "127.0.0.1")
+    request = request_for(hub, FOR_ZURICH, "geneva", "hanse")
+    assert await name_check.check(joining.invitation(request, installed.Installed())) == ""
