@@ -478,7 +478,7 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")
     assert joined.exit_code == 1, joined.output  # there is no kubelet here, so no agent
-    assert "23 objects applied; the agent starts in namespace learning" in joined.stderr
+    assert "24 objects applied; the agent starts in namespace learning" in joined.stderr
     cluster.put(claim("patients", "learning"))
     assert "the agent is not connected after 1 s; it keeps trying" in joined.stderr
     assert cluster.get("Deployment", "hanse-agent", "learning")
@@ -676,7 +676,7 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
     assert json.loads(printed["ConfigMap", "hanse-agent"]["data"]["config.json"])["log_level"] == "DEBUG"
 
     upgraded = cluster.hanse("join", *options)
-    assert "22 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
+    assert "23 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
     assert cluster.get("Service", "hanse-agent", "settled") is None, "the gate has replaced it"
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
@@ -848,7 +848,7 @@ def test_what_would_prevent_the_agents_pod_is_told_before_anything_is_applied(cl
     )
     assert "maximum memory usage per Container is 100Mi, but limit is 512Mi" in refused.stderr
     assert cluster.get("ConfigMap", "hanse-agent", "tight") is None
-    assert "23 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
+    assert "24 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
     failure = {
         "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods are forbidden",
     }  # fmt: skip
