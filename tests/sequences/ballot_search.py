@@ -80,7 +80,8 @@ class World(NamedTuple):
     """The clock always shows 0, so that equal situations at different times are one state.
 
     fields, seats: the ballot. replaced: the version that was accepted before the present one.
-    is_tolerant: spec.rollout allows the loss of a bad version.
+    is_tolerant: spec.rollout allows the loss of a bad version. was_tolerant: it has done so at some time
+    since the accepted version last changed.
     """
 
     fields: tuple
@@ -95,6 +96,7 @@ class World(NamedTuple):
     replaced: str = ""
     is_tolerant: bool = False
     has_heard_of_model: bool = False
+    was_tolerant: bool = False
 
 
 class ViolationError(Exception):
@@ -363,6 +365,7 @@ class Search:
             at_hub=decided.at_hub,
             has_heard_of_model=has_heard,
             replaced=world.replaced if ballot.accepted == before.accepted else before.accepted,
+            was_tolerant=world.is_tolerant or (world.was_tolerant and ballot.accepted == before.accepted),
         )
         self._check_step(world, following, before, ballot)
         return following
@@ -421,7 +424,9 @@ class Search:
             return
         newest, version = name_of(len(world.versions)), world.versions[-1]
         rejections = sum(edge.heard is not None and edge.heard.rejected == newest for edge in world.edges)
-        _require(world.at_hub != newest or 2 * rejections <= len(world.edges), "2")
+        # The votes on an accepted version are final, so a stricter rollout does not withdraw it.
+        is_stricter = world.was_tolerant and not world.is_tolerant
+        _require(world.at_hub != newest or 2 * rejections <= len(world.edges) or is_stricter, "2")
         healthy = [edge for edge in world.edges if not edge.fault and edge.kind != "private"]
         _require(all(edge.baseline for edge in healthy), "an edge without a model gets one")
         is_tolerated = all(

@@ -22,6 +22,9 @@ LARGE_BOUNDS = [
     *(Bound(("current", kind), 1, 2, 1) for kind in ("behind", "new", "private", "older")),
     *(Bound(kinds, 2, 1, 0) for kinds in (BEHIND, NEW, ("private", "older"))),
     *(Bound(("current", "behind", kind), 1, 1, 1) for kind in ("current", "new", "private", "older")),
+    Bound(
+        TRIO, 1, 2, 1, ("bad", "good only at the first edge"), ("rollout", "unheard", "restart", "offline")
+    ),
 ]
 BOUNDS = LARGE_BOUNDS if run_length.SEQUENCES >= 1000 else SMALL_BOUNDS
 
@@ -48,7 +51,7 @@ CLAUSES = {
         narrow(PAIR, "good"), "6",
     ),
     "the accepted version becomes the incumbent": (
-        "_close(ballot, ballot.accepted), candidate", "_close(ballot, ballot.incumbent), candidate",
+        "closed = _close(ballot, ballot.accepted)", "closed = _close(ballot, ballot.incumbent)",
         narrow(BEHIND, "good"), "only rejections bring the incumbent back",
     ),
     "a version that looks worse waits for an undecided candidate": (
@@ -153,6 +156,10 @@ CLAUSES = {
         "if ballot.is_accepted and seat.owes_answer", "if False and seat.owes_answer",
         narrow(TRIO, SPLIT, "rollout, rollout", hours=1), "2",
     ),
+    "votes under several rollouts are repeated if the incumbent returns": (
+        "rollout=_SEVERAL_ROLLOUTS", "rollout=facts.rollout",
+        narrow(TRIO, SPLIT, "rollout, rollout", hours=1), "2",
+    ),
 }  # fmt: skip
 """Each clause with its text in the rule, what replaces that text, a bound, and the invariant that fails."""
 
@@ -168,3 +175,8 @@ def test_the_search_fails_without_each_clause(clause: str, monkeypatch: pytest.M
     with pytest.raises(ballot_search.ViolationError) as raised:
         ballot_search.Search(bound, rule).run()
     assert raised.value.invariant == invariant, raised.value
+
+
+@pytest.mark.parametrize("bound", dict.fromkeys(bound for _, _, bound, _ in CLAUSES.values()), ids=str)
+def test_the_whole_rule_passes_where_one_without_a_clause_fails(bound: Bound) -> None:
+    assert ballot_search.Search(bound).run() > 1

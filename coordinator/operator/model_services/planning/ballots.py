@@ -37,6 +37,8 @@ CONNECTED_SECONDS = 3600.0
 OFFLINE_SECONDS = 600.0
 """How long a ballot waits for an edge that is not connected. A restart takes less."""
 
+_SEVERAL_ROLLOUTS = "several"
+"""It equals no `spec.rollout`, so the marks are cleared if the incumbent returns."""
 _BLOCKED_STATES = (State.REFUSED, State.STARTING, State.FAILED)
 _TIMEOUTS = (Abstention.OFFLINE, Abstention.OVERDUE)
 
@@ -308,7 +310,8 @@ def _is_undecided(ballot: Ballot, facts: Facts) -> bool:
 def _open(ballot: Ballot, facts: Facts) -> Ballot:
     if ballot.incumbent:
         is_trial = not facts.passes_at_hub(facts.newest, ballot.accepted)
-        return dataclasses.replace(_close(ballot, ballot.accepted), candidate=facts.newest, is_trial=is_trial)
+        closed = _close(ballot, ballot.accepted)
+        return dataclasses.replace(closed, candidate=facts.newest, is_trial=is_trial, rollout=facts.rollout)
     is_first_usable = ballot.candidate and not count(ballot).rejected
     if is_first_usable and not facts.passes_at_hub(facts.newest, ballot.candidate):
         return ballot
@@ -317,7 +320,9 @@ def _open(ballot: Ballot, facts: Facts) -> Ballot:
 
 def _reopen(ballot: Ballot, facts: Facts) -> Ballot:
     """Clear the marks, which were made under another `spec.rollout`, unless the candidate is accepted."""
-    if ballot.is_accepted or not ballot.candidate:
+    if ballot.is_accepted:
+        return dataclasses.replace(ballot, rollout=_SEVERAL_ROLLOUTS)
+    if not ballot.candidate:
         return dataclasses.replace(ballot, rollout=facts.rollout)
     cleared = dataclasses.replace(_close(ballot, ballot.incumbent), rollout=facts.rollout)
     is_trial = bool(ballot.incumbent) and not facts.passes_at_hub(ballot.candidate, ballot.incumbent)
