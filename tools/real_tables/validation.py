@@ -74,7 +74,7 @@ def build_inputs(rows: pd.DataFrame, schema: Schema) -> np.ndarray:
     columns = [(rows[name] - mean) / spread for name, (mean, spread) in schema.numbers.items()]
     if "stamp" in rows:
         clock = pd.to_datetime(rows["stamp"].str[:19]).dt
-        day, week = clock.hour / 24, (clock.dayofweek + clock.hour / 24) / 7
+        day, week = clock.hour / 24, (clock.day_of_week + clock.hour / 24) / 7
         columns += [wave(2 * np.pi * phase) for phase in (day, week) for wave in (np.sin, np.cos)]
     return np.column_stack(columns)
 
@@ -114,7 +114,10 @@ def compare(place: Path, label: str, settings: dict, *, has_masks: bool) -> None
     measured = json.loads((place / "run/card.json").read_text())["kept_metrics"]["Evaluate"]["metrics"]
     _, schema = records.unpack(load_file(place / "run/model.safetensors"))
     expected = compute_expected(*split(place, schema, settings), schema, settings)
-    np.testing.assert_allclose([measured[name] for name in expected], [*expected.values()], rtol=1e-6)
+    tolerance = 1e-4 if has_masks else 1e-6  # a gate rounds each edge's metrics to four decimals
+    np.testing.assert_allclose(
+        [measured[name] for name in expected], [*expected.values()], rtol=0, atol=tolerance
+    )
     print(f"{label} {settings}: agrees in", *(f"{name}={value:.6g}" for name, value in expected.items()))
 
 
