@@ -85,6 +85,7 @@ def compute_expected(training: pd.DataFrame, held_out: pd.DataFrame, schema: Sch
         model = linear_model.Ridge().fit(build_inputs(training, schema), training[schema.label])
         return {
             "mae": metrics.mean_absolute_error(truth, model.predict(inputs)),
+            "r2": metrics.r2_score(truth, model.predict(inputs)),
             "rmse": metrics.root_mean_squared_error(truth, model.predict(inputs)),
         }
     model = model_selection.FixedThresholdClassifier(

@@ -21,6 +21,9 @@ from federation.models import app_metrics
 
 EXAMPLES: Final = "num-examples"
 
+LABEL_MEAN: Final = "hanse.label-mean"
+"""The mean of the scaled label on the measured rows. With it, r2 compares with that mean, not the model's."""
+
 MATRIX_CLASSES: Final = 50
 """A confusion matrix of more classes would exceed the limit of metrics."""
 _BY_CLASS: Final = ("hanse.class-hits", "hanse.class-rows", "hanse.class-predictions")
@@ -126,9 +129,21 @@ def pooled(
         for record in records
     ]
     means = _means(squared, rows, ("loss", "baseline-loss", "mae"))
+    baseline = means.get("baseline-loss")
+    if baseline is not None and any(LABEL_MEAN in record for record in records):
+        baseline = _pool_variance(records, rows, baseline)
     if "loss" in means:
-        means |= _of_errors(means["loss"], means.get("baseline-loss"), spread)
+        means |= _of_errors(means["loss"], baseline, spread)
     return {name: value for name, value in means.items() if name != "baseline-loss"}
+
+
+def _pool_variance(
+    records: Sequence[Mapping[str, Any]], rows: Sequence[float], squares: float
+) -> float | None:
+    """Return the variance of the scaled label from its mean square; None if an owner withholds a part."""
+    if not all(record.keys() >= {LABEL_MEAN, "baseline-loss"} for record in records):
+        return None
+    return float(squares - _means(records, rows, [LABEL_MEAN])[LABEL_MEAN] ** 2)
 
 
 def pooled_classes(

@@ -98,7 +98,23 @@ def measure(
 ) -> model_metrics.Metrics:
     """Return an edge's metrics on its held-out rows. With `time`, intervals get sums by block of time."""
     targets = division.held_out.targets
-    return model_metrics.measure(predictions, targets, schema, division.clusters, reference, division.blocks)
+    metrics = model_metrics.measure(
+        predictions, targets, schema, division.clusters, reference, division.blocks
+    )
+    return center_r2(metrics, targets)
+
+
+def center_r2(metrics: model_metrics.Metrics, targets: Floats) -> model_metrics.Metrics:
+    """Return the metrics with an r2 that compares with the mean of these rows, as scikit-learn's does.
+
+    Without the settings, r2 compares with the mean of all rows, which a random fifth shares. The latest rows
+    can be far from that mean, and would then give a poor model a high r2.
+    """
+    if "r2" not in metrics:
+        return metrics
+    mean, variance = (float(targets.mean()), float(targets.var())) if len(targets) else (0.0, 0.0)
+    r2 = 1 - metrics["loss"] / variance if variance > 0 else 0.0
+    return metrics | {"r2": r2, model_metrics.LABEL_MEAN: mean}
 
 
 def complete(metrics: model_metrics.Metrics, settings: Settings) -> model_metrics.Metrics:

@@ -164,6 +164,8 @@ class Strategy(FedAvg):
         targets = self.schema.targets(table)
         predictions = client_app.predicted(self.weights, features.matrix(table, self.schema), self.schema)
         measured = measuring.measure(predictions, targets, self.schema, np.arange(len(targets)))
+        if options.are_on(self.config):
+            measured = options.import_validation().center_r2(measured, targets)
         metrics = measuring.pooled([measured], self.schema, 1, self.positive)
         if self.positive is not None:
             scores = measuring.histograms(predictions, targets, self.schema)

@@ -16,7 +16,15 @@ from federation.analytics.disclosure import training
 from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.reader.table_formats import Unreadable
 from federation.analytics.settings import Settings
-from federation.analytics.training import profiling, records, schema_inference, summaries, usage, validation
+from federation.analytics.training import (
+    model_metrics,
+    profiling,
+    records,
+    schema_inference,
+    summaries,
+    usage,
+    validation,
+)
 from federation.analytics.training.schema import Schema
 from federation.apps import owner_settings
 from federation.apps.errors import NoResult
@@ -269,6 +277,19 @@ def test_many_blocks_do_not_release_the_errors_of_few_people() -> None:
     examples = training.Examples(np.zeros((60, 0)), np.arange(60.0), None)
     metrics = measure(training.Division(examples, examples, np.arange(60) % 4, [], blocks=np.arange(60) // 6))
     assert (metrics[app_metrics.BLOCKS], metrics[f"{app_metrics.SQUARES}mae"]) == (0, 0)
+
+
+def test_r2_compares_with_the_mean_of_the_held_out_rows() -> None:
+    """The labels are far above the model's mean of 0, so a model that only knows their level has no skill."""
+    by_edge = []
+    for labels in ([9.0, 11.0], [10.0, 12.0, 14.0, 16.0]):
+        examples = training.Examples(np.zeros((len(labels), 0)), np.array(labels), None)
+        division = training.Division(examples, examples, np.arange(len(labels)), [])
+        by_edge.append(validation.measure(np.full(len(labels), 12.0), division, BY_ROW, None))
+    assert [metrics["r2"] for metrics in by_edge] == pytest.approx([-4, -0.2])
+    assert model_metrics.pooled(by_edge, BY_ROW, 0.2)["r2"] == pytest.approx(0, abs=1e-12)
+    del by_edge[0][model_metrics.LABEL_MEAN]
+    assert "r2" not in model_metrics.pooled(by_edge, BY_ROW, 0.2)
 
 
 # ---- folds ----
