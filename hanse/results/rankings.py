@@ -27,8 +27,11 @@ from hanse.session.session import Session
 PARTITION_SEED = f"{setting_paths.PARTITION}seed"
 
 _SEED = re.compile(r"(.*[-_.])?(seed|random[-_]state)", re.IGNORECASE)
-_FOLD = re.compile(r"(?!(.*[-_.])?(k|n|num)[-_]fold$)(.*[-_.])?fold([-_](id|idx|index))?", re.IGNORECASE)
-"""Such as `fold` and `cv-fold`, but not `k-fold`, which is the number of folds."""
+_FOLD = re.compile(
+    r"(.*\.)?(?P<prefix>(cv|data|eval|split|test|val|valid|validation)[-_])?fold([-_](id|idx|index))?",
+    re.IGNORECASE,
+)
+"""Such as `fold` and `cv-fold`, but neither `k-fold`, a number of folds, nor `bn-fold`, a switch."""
 
 Settings = tuple[tuple[str, str], ...]
 """Names and values, as users write them."""
@@ -108,6 +111,12 @@ class Ranking:
         return any(group.seeds > 1 for group in self.groups)
 
     @property
+    def varies_threshold(self) -> bool:
+        """Whether the runs differ in a `threshold`, and report the sensitivity that it buys."""
+        is_varied = any("threshold" in dict(group.settings) for group in self.groups)
+        return is_varied and any("sensitivity" in record.metrics for record in self.counted_runs)
+
+    @property
     def winners(self) -> list[Group]:
         """The best group of each partition that has a complete one."""
         return [groups[0] for groups in self.partitions.values() if groups[0].is_complete]
@@ -141,6 +150,11 @@ class Ranking:
                 caveats.append(
                     f"The best two{where}, {best} and {second}, differ by less than their standard deviation."
                 )
+        if self.varies_threshold and self.metric == "accuracy":
+            caveats.append(
+                "If the cases are rare, accuracy favors a threshold that finds few of them. Choose the "
+                "threshold by sensitivity and specificity instead."
+            )
         if sampled := sum(key.asked != key.present for key in keys):
             caveats.append(
                 f"In {sampled} of {len(keys)} runs, only a sample of the edges has measured {self.metric}. "
@@ -168,7 +182,7 @@ def rank(records: Sequence[Record], metric: str = "", *, reverse: bool = False) 
     direction = selection.direction(records, metric) if metric else None
     is_maximised = (direction is not None and direction.is_maximised) != reverse
     names = _list_varying_settings(records)
-    seed_names = [name for name in names if _SEED.fullmatch(name) or _FOLD.fullmatch(name)]
+    seed_names = [name for name in names if _SEED.fullmatch(name) or _is_fold(name, records)]
     repetition = _name_repetition(seed_names)
     partition_names = [name for name in names if _chooses_data(name) and name not in seed_names]
     other_names = [name for name in names if name not in (*seed_names, *partition_names)]
@@ -236,6 +250,18 @@ def note_left_out(session: Session, ranking: Ranking) -> None:
         session.note(f"not ranked: {tables.plain(sentence)}")
     for sentence in ranking.describe_caveats():
         session.note(tables.plain(sentence))
+
+
+def _is_fold(setting: str, records: Sequence[Record]) -> bool:
+    """Whether a setting's name and values are those of a fold's index. `cv-fold=5,10` counts the folds."""
+    if (match := _FOLD.fullmatch(setting)) is None:
+        return False
+    values = {value for record in records for _, value in _read(record, [setting])}
+    values.discard(model_cards.shown(None, is_exact=True))  # of a run without the setting
+    if not values or not all(value.isdecimal() for value in values):
+        return False
+    indices = sorted(map(int, values))
+    return not match["prefix"] or indices[-1] - indices[0] < len(indices)
 
 
 def _name_repetition(seed_names: Sequence[str]) -> str:

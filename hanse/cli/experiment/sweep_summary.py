@@ -58,6 +58,8 @@ def _has_groups(ranking: rankings.Ranking) -> bool:
 def _print_tables(sweep: sweeps.Sweep) -> None:
     ended = sweep.sorted_runs
     metrics = dict.fromkeys(name for record in ended for name in record.main_metrics)
+    if sweep.ranking.varies_threshold:
+        metrics |= dict.fromkeys(("sensitivity", "specificity"))
     columns = [*selection.setting_columns(ended, sweep.settings), *metrics, "state", "run"]
     rows = [
         [selection.cell(record, column) + noise_intervals.label_metric(record, column) for column in columns]

@@ -188,6 +188,27 @@ def test_folds_are_averaged_like_seeds(fold: str) -> None:
     assert sweep_files.describe_table(ranking).endswith("(number of folds)")
 
 
-@pytest.mark.parametrize("setting", ["folds", "k-fold", "n_fold", "scaffold"])
-def test_a_number_of_folds_is_ranked_like_any_setting(setting: str) -> None:
-    assert not rankings.rank(seeded(setting, steady=[0.8, 0.7])).has_seeds
+@pytest.mark.parametrize(
+    ("setting", "values"),
+    [
+        *((setting, (0, 1)) for setting in ("folds", "k-fold", "n_fold", "scaffold", "bn-fold")),
+        ("fold", (False, True)),
+        ("fold", ("mean", "sum")),
+        ("cv-fold", (5, 10)),
+    ],
+)
+def test_a_setting_that_is_no_index_of_a_fold_is_ranked(setting: str, values: tuple) -> None:
+    runs = [run(accuracy, {setting: value}) for accuracy, value in zip((0.6, 0.9), values, strict=True)]
+    assert rankings.rank(runs).best.runs == (runs[1],)
+
+
+def test_some_of_the_folds_are_averaged_too() -> None:
+    assert rankings.rank([run(0.6, {"fold": 0}), run(0.8, {"fold": 3})]).best.mean == pytest.approx(0.7)
+
+
+@pytest.mark.parametrize(("metrics", "warns"), [({"sensitivity": 0.1}, True), ({}, False)])
+def test_accuracy_is_no_guide_to_a_threshold(metrics: dict, warns: bool) -> None:
+    runs = [run(0.7, {"threshold": 0.1}), run(0.9, {"threshold": 0.9})]
+    for record in runs:
+        record.report["metrics"][0]["values"] |= metrics
+    assert ("finds few of them" in " ".join(rankings.rank(runs).describe_caveats())) == warns
