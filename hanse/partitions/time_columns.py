@@ -49,6 +49,8 @@ def describe(
     if not has_time.any():
         raise SimulationError(f"--time {name}: {times.NO_TIMES}")
     notes = [f"column {name}: {guess}" for guess in sorted(order.guesses)]
+    if not order.has_dates:
+        notes.append(f"column {name} has numbers, so a larger number counts as a later time")
     if missing := int((~has_time).sum()):
         effect = "are not used" if for_template else "stay in their place"
         notes.append(f"{missing:,} of the rows have no time in {name}, and {effect}")

@@ -220,10 +220,9 @@ class _Divider:
         never held out. Rows borrowed from another fold could be subtracted too. So one small fold means that
         the edge holds out nobody in any run.
         """
-        cells = folds
-        if self._shows_classes(table):
-            cells = folds * len(self.schema.classes) + self.schema.targets(table)
-        return bool(table.persons.find_rare(folds).any() or table.persons.find_rare(cells).any())
+        classes = self.schema.targets(table) if self._shows_classes(table) else np.zeros(len(table))
+        rows_by_class = (classes == place for place in np.unique(classes))
+        return any(table.persons[rows].find_rare(folds[rows]).any() for rows in rows_by_class)
 
     def to_examples(self, table: reading.Table) -> Examples:
         return Examples(self.to_features(table, self.schema), self.schema.targets(table), table.persons)
@@ -371,11 +370,11 @@ def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> 
 def _find_latest(starts: Indices, fraction: float, persons: Persons) -> Flags:
     """Return the latest rows, from an earlier time if they have too few persons; none if too few remain."""
     cut_off = splits.find_cut_off(starts, fraction)
-    if persons.minimum <= 1:
-        return starts >= cut_off
-    last_starts = np.full(persons.keys.max() + 1, -1)
-    np.maximum.at(last_starts, persons.keys, starts)
-    is_held_out = starts >= min(cut_off, int(np.sort(last_starts)[-persons.minimum]))
+    latest_first = np.argsort(-starts)
+    last_rows = latest_first[
+        np.unique(persons.keys[latest_first], return_index=True)[1]
+    ]  # one of each person
+    is_held_out = starts >= min(cut_off, np.sort(starts[last_rows])[-persons.minimum])
     are_enough = persons[is_held_out].are_enough and persons[~is_held_out].are_enough
     return is_held_out & are_enough
 

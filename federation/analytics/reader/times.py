@@ -23,16 +23,20 @@ from federation.analytics.reader import cells, dates_and_units, notation
 NO_TIME: Final = -1
 """The rank of a row whose cell is empty, or is neither a date nor a number."""
 
-NO_TIMES: Final = "it has no date and no number; write its times as in 2026-03-10T08:00:00+01:00"
+NO_TIMES: Final = (
+    "none of its cells can be read as a date or a number; write its times as in 2026-03-10T08:00:00+01:00"
+)
 MIXED_ZONES: Final = "times without a UTC offset are ordered as if they were in UTC"
 
 _LONGEST_CHARACTERS: Final = 60
+_USUAL_YEARS: Final = range(1900, 2101)
 _DAY_SECONDS: Final = 86400
 _EPOCH: Final = dt.datetime.fromisoformat("1970-01-01")
-_BASIC_FORMAT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)?(?!\d)", re.IGNORECASE)
+_WEEKDAY: Final = re.compile(r"^(Mon|Tue|Wed|Thu|Fri|Sat|Sun), ", re.IGNORECASE)
+_BASIC_FORMAT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d))?(?!\d)", re.IGNORECASE)
 _WITH_CLOCK: Final = re.compile(
-    r"(?P<minute>.{6,30}?(?:,? |T)\d\d?:\d\d)(?:(?P<second>:\d\d)(?:[.,](?P<fraction>\d+))?)?"
-    r"(?P<half> ?[AP]M)? ?(?P<zone>Z|UTC|[-+]\d\d(?::?\d\d){0,2})?",
+    r"(?P<date>.{6,30}?(?:,? |T))(?P<minute>\d\d?:\d\d)(?:(?P<second>:\d\d)(?:[.,](?P<fraction>\d+))?)?"
+    r"(?P<half> ?[AP]M)? ?(?:(?P<utc>Z|UTC|GMT)|(?P<offset>[-+]\d\d(?::?\d\d){0,2})(?: [A-Z]{3,5})?)?",
     re.IGNORECASE,
 )
 _USUAL_CLOCK: Final = re.compile(r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d)?", re.ASCII)
@@ -66,6 +70,8 @@ class _Parts(NamedTuple):
     clock: str
     fraction: str = ""
     zone: str = ""
+    days_later: int = 0
+    """1 for 24:00, with which meters mark the end of a day. `clock` then has 00:00."""
 
 
 def order(files: Sequence[cells.Column]) -> Order:
@@ -76,7 +82,7 @@ def order(files: Sequence[cells.Column]) -> Order:
             day or the month first.
 
     Raises:
-        NoOrder: A date has two meanings, or the column has both dates and numbers.
+        NoOrder: A date has two meanings, the column has both dates and numbers, or its numbers are dates.
     """
     keys, guesses, zones = [], set[str](), set[bool]()
     has_numbers = False
@@ -94,6 +100,11 @@ def order(files: Sequence[cells.Column]) -> Order:
         keys.append(_to_rows(column, dates | counts))
     if zones and has_numbers:
         raise NoOrder("it has both dates and numbers; write all times in one way, or list the codes in gaps")
+    if has_numbers and _hide_dates(np.concatenate([column.numbers for column in files])):
+        raise NoOrder(
+            "its numbers look like dates that end with the year, such as 31012026 or 01.2026, whose order is "
+            "not that of the numbers; write them as 2026-01-31"
+        )
     if len(zones) > 1:
         guesses.add(MIXED_ZONES)
     return Order(_rank(np.concatenate(keys)), bool(zones), frozenset(guesses))
@@ -104,8 +115,9 @@ def read_clock_days(text: str) -> float:
 
     Shifts and weekends follow the local clock, so daily and weekly cycles ignore the UTC offset.
     """
-    clock = _read_clock(_divide(text).clock)
-    return math.nan if clock is None else (clock - _EPOCH) / dt.timedelta(days=1)
+    parts = _divide(text)
+    clock = _read_clock(parts.clock)
+    return math.nan if clock is None else (clock - _EPOCH) / dt.timedelta(days=1) + parts.days_later
 
 
 def make_plain(text: str, spelling: dates_and_units.Spelling) -> str:
@@ -119,7 +131,7 @@ def make_plain(text: str, spelling: dates_and_units.Spelling) -> str:
 
 
 def _divide(text: str) -> _Parts:
-    text = text.strip()
+    text = _WEEKDAY.sub("", text.strip())
     if len(text) > _LONGEST_CHARACTERS:
         return _Parts("")
     if basic := _BASIC_FORMAT.match(text):
@@ -128,7 +140,10 @@ def _divide(text: str) -> _Parts:
     if match is None:
         return _Parts(text)
     groups = match.groupdict("")
-    return _Parts(groups["minute"] + groups["second"] + groups["half"], groups["fraction"], groups["zone"])
+    clock, zone = groups["minute"] + groups["second"] + groups["half"], groups["utc"] or groups["offset"]
+    if clock in ("24:00", "24:00:00"):
+        return _Parts(f"{groups['date']}00:00", groups["fraction"], zone, days_later=1)
+    return _Parts(groups["date"] + clock, groups["fraction"], zone)
 
 
 def _read_clock(text: str) -> dt.datetime | None:
@@ -151,7 +166,27 @@ def _to_utc(parts: _Parts, spelling: dates_and_units.Spelling) -> tuple[float, f
         return None
     if parts.zone.startswith("-"):
         offset_seconds = -offset_seconds
-    return (clock - _EPOCH).total_seconds() - offset_seconds, float(f"0.{parts.fraction}")
+    seconds = (clock - _EPOCH).total_seconds() + parts.days_later * _DAY_SECONDS
+    return seconds - offset_seconds, float(f"0.{parts.fraction}")
+
+
+def _hide_dates(numbers: cells.Floats) -> bool:
+    """Whether all numbers are dates such as DDMMYYYY, MMDDYYYY or MM.YYYY, in a different order."""
+    values = np.unique(numbers[~np.isnan(numbers)])
+    if not len(values) or values[0] <= 0 or values[-1] >= 10**8:
+        return False
+    digits = values * 10**4 if values[-1] < 13 else values
+    if (np.abs(digits - np.rint(digits)) > 1e-6).any():
+        return False
+    start, years = np.divmod(np.rint(digits).astype(np.int64), 10**4)
+    first, second = np.divmod(start, 100)
+    readings = ((first, second), (second, first), (start, np.ones_like(start)))
+    return bool(np.isin(years, _USUAL_YEARS).all()) and any(
+        np.isin(months, range(1, 13)).all()
+        and np.isin(days, range(1, 32)).all()
+        and (np.diff(years * 10**4 + months * 100 + days) < 0).any()
+        for months, days in readings
+    )
 
 
 def _to_long_count(text: str) -> tuple[float, float] | None:

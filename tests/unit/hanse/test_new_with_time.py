@@ -67,7 +67,7 @@ def test_parts_keep_the_offsets_of_dates_that_they_rewrite(tmp_path: Path) -> No
     [
         ({"label": "taken"}, "--time and --label both refer to"),
         ({"person": "taken"}, "--time and --person both refer to"),
-        ({"time": "plant", "label": "load"}, "no date and no number"),
+        ({"time": "plant", "label": "load"}, "none of its cells can be read"),
         ({"template": "study"}, "for the sklearn, torch and xgboost templates"),
         ({"template": "torch", "private": True}, "cannot be used with --private, because"),
         ({"partition": None}, "add --partition"),

@@ -101,10 +101,16 @@ def test_the_repeated_hour_in_autumn_is_ordered_by_its_offset(tmp_path: Path) ->
 
 
 @pytest.mark.parametrize(
-    ("stamps", "first_held_out"), [([1] * 30 + [2] * 30 + [3] * 10, 30), ([1] * 90 + [2] * 5 + [3] * 5, 90)]
+    ("stamps", "first_held_out"),
+    [
+        ([1] * 30 + [2] * 30 + [3] * 10, 30),
+        ([1] * 95 + [2] * 5, 95),
+        ([0] + [1] * 60 + [2] * 5, 1),
+        ([1] * 90 + [2] + [3] * 9, 90),
+    ],
 )
 def test_rows_with_equal_times_stay_together(tmp_path: Path, stamps: list[int], first_held_out: int) -> None:
-    division = divide(write(tmp_path, cycle=stamps), {"time": "cycle"})
+    division = divide(write(tmp_path, cycle=stamps), {"time": "cycle"}, NO_LIMITS)
     assert rows_of(division.held_out) == list(range(first_held_out, len(stamps)))
 
 
@@ -138,6 +144,9 @@ def test_without_a_later_group_the_edge_refuses(
     [
         (range(10), range(5, 10)),  # two rows are too few, and five remain to train on
         (range(9), ()),
+        ([*range(20), *range(5)], range(20, 25)),  # the first patients have come back
+        ([*range(150), *[150] * 50], ()),  # nearly all of the held-out rows would be one patient's
+        ([0] * 95 + [*range(1, 31)], ()),  # and here of the training rows, although they have five
         ([*range(20), *[20] * 5], range(16, 25)),  # the latest fifth is one patient
         ([0] * 20 + [1, 2, 3, 4, 5], ()),  # the training rows would be one patient
     ],
@@ -179,7 +188,7 @@ def test_an_edge_refuses_some_columns_as_the_time(
 
 
 @pytest.mark.parametrize(
-    ("stamps", "cause"), [(["soon"], "no date and no number"), ([7, "2026-01-05"], "both")]
+    ("stamps", "cause"), [(["soon"], "none of its cells can be read"), ([7, "2026-01-05"], "both")]
 )
 def test_a_column_that_has_no_order_is_refused(tmp_path: Path, stamps: list, cause: str) -> None:
     with pytest.raises(Unreadable, match=cause):
@@ -209,6 +218,11 @@ def test_nothing_that_leaves_depends_on_when_the_series_began(tmp_path: Path, st
         for name, part in (("a", stamps[:100]), ("b", stamps[100:]))
     )
     assert describe(earlier, {"time": "stamp"}) == describe(later, {"time": "stamp"})
+
+
+def test_what_is_assumed_about_the_times_is_reported(tmp_path: Path) -> None:
+    use = describe(write(tmp_path, stamp=[f"{day}/03/2026" for day in range(1, 31)]), {"time": "stamp"})[2]
+    assert use["columns"][0]["reason"].endswith("without the trend; dates are read with the day first")
 
 
 def test_the_time_keeps_its_cycles_and_loses_its_trend(tmp_path: Path, app: Any) -> None:
