@@ -269,7 +269,7 @@ def test_text_output_has_rounds_curve_and_next_command(runs: Runs) -> None:
     assert "cardiology/hospitals: Completed" in text
     assert "█" in text
     assert "model.safetensors" in text
-    assert f"hanse simulate {runs.run_directory.parent}/hospitals --drill" in text
+    assert "hanse simulate hospitals --drill" in text
 
 
 @pytest.mark.promise("A simulation leaves no process behind, even if it is interrupted")
