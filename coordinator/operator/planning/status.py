@@ -365,7 +365,7 @@ def _unevaluated(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         return [before.stored()] if before.type and not progress.round else []
     message = (
         f"No cluster has evaluated the model of round {progress.unevaluated_round}, so its quality is "
-        "unknown. See status.clusters for the errors. Fix the ClientApp's evaluation, or disable it "
+        "unknown. Each cluster's status shows its error. Fix the ClientApp's evaluation, or disable it "
         "(fraction_evaluate=0)."
     )
     return [conditions.condition(Condition.EVALUATED, False, Reason.EVALUATION_FAILED, message)]
@@ -378,7 +378,7 @@ def _unused_clusters(snap: snapshot.Snapshot) -> list[dict[str, Any]]:
         return [before.stored()] if before.type and not progress.round else []
     message = (
         f"No update of {sentences.listed(progress.unused_clusters)} has counted, so the model has learned "
-        "nothing there. See status.clusters for the causes."
+        "nothing there. Each cluster's status shows the cause."
     )
     return [conditions.condition(Condition.CONTRIBUTED, False, Reason.NO_UPDATE_COUNTED, message)]
 

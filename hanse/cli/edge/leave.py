@@ -22,7 +22,9 @@ def leave(
             "CRDs and ClusterRoles if no other namespace uses them.",
         ),
     ] = False,
-    yes: Annotated[bool, typer.Option("-y", "--yes", help="Purge without asking.")] = False,
+    yes: Annotated[
+        bool, typer.Option("-y", "--yes", help="Skip the confirmation that --purge asks for.")
+    ] = False,
     timeout: Annotated[
         float, times.option("How long to wait for the pods to stop, such as 90s or 10m (default: 2m).")
     ] = 120.0,

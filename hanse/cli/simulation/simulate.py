@@ -63,15 +63,16 @@ def simulate(
         bool | None,
         typer.Option(
             "--pool/--no-pool",
-            help="Run the edges in one shared process per core, to save memory (default: with more than "
-            f"{pools.MOST_UNPOOLED} edges).",
+            help="Run the edges in one process per core to save memory, which makes them share the state of "
+            f"libraries (default: with more than {pools.MOST_UNPOOLED} edges).",
             show_default=False,
         ),
     ] = None,
     clients_per_gpu: Annotated[
         int | None,
         typer.Option(
-            help="Allow at most N clients on a GPU at a time, while the others wait (default: no limit).",
+            help="Allow at most N clients on a GPU at a time, across all runs of a sweep, while the others "
+            "wait (default: no limit).",
             min=1,
         ),
     ] = None,
@@ -114,8 +115,9 @@ def simulate(
         bool,
         typer.Option(
             "--resume",
-            help="Continue the run in DIR, or else the latest unfinished run. With --sweep, repeat only the "
-            "runs that did not complete.",
+            help="Continue the latest interrupted or timed-out run with its original options, or the one "
+            "that DIR (a run or a project) selects. With --sweep, repeat only the runs that did not "
+            "complete.",
         ),
     ] = False,
     drills: Annotated[

@@ -140,7 +140,7 @@ class Review:
 def _describe_asker(terms: approvals.Terms) -> str:
     team = terms.training.partition("/")[0]
     who = f"{terms.creator}, team {team}" if terms.creator else f"team {team}"
-    why = f"“{terms.purpose}”" if terms.purpose else "not stated"
+    why = f"“{terms.purpose}” (unverified)" if terms.purpose else "not stated"
     return hidden_text.visible(f"Requested by: {who} (unverified). Purpose: {why}.")
 
 

@@ -78,7 +78,7 @@ def _scope(rule: api.PolicyRule) -> Iterator[str]:
     if rule.datasets is not None:
         yield f"The dataset is {_one_of(rule.datasets)}."
     if rule.creators is not None:
-        yield f"The creator is {_one_of(rule.creators)} (unverified){unstated}."
+        yield f"The creator is {_one_of(rule.creators)} according to the hub{unstated}."
     if rule.purposes is not None:
         yield f"The purpose is {_one_of([f'“{text}”' for text in rule.purposes])}{unstated}."
     if rule.apps and rule.apps.digests is not None:
