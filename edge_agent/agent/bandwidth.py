@@ -12,7 +12,7 @@ from federation.runtime import interface
 from federation.system import scratch
 from federation.telemetry import logs
 from federation.wire import addresses
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, schedule, throttling
 
 _log = logs.get_logger(__name__)
 
@@ -30,7 +30,7 @@ def read_limit(config: configs.AgentConfig) -> rates.Limit:
 
 
 @contextlib.contextmanager
-def share(config: configs.AgentConfig) -> Iterator[schedule.Throttle]:
+def share(config: configs.AgentConfig) -> Iterator[throttling.Throttle]:
     """Run the schedule if there is a limit. Raises: interface.RuntimeFailure."""
     with contextlib.ExitStack() as opened:
         try:
@@ -41,10 +41,10 @@ def share(config: configs.AgentConfig) -> Iterator[schedule.Throttle]:
         if listener is not None:
             opened.enter_context(schedule.serving(limit, listener))
             _log.info("bandwidth is limited", detail=str(limit))
-        yield schedule.Throttle(limit, address)
+        yield throttling.Throttle(limit, address)
 
 
-def reach_from_pods(throttle: schedule.Throttle, pod_ip: str) -> schedule.Throttle:
+def reach_from_pods(throttle: throttling.Throttle, pod_ip: str) -> throttling.Throttle:
     """Return the same throttle for another pod of the cluster. Raises: interface.RuntimeFailure."""
     if not throttle:
         return throttle
@@ -53,7 +53,7 @@ def reach_from_pods(throttle: schedule.Throttle, pod_ip: str) -> schedule.Thrott
             "the bandwidth limit cannot be kept, because the agent's container has no variable POD_IP; set "
             "it to the field status.podIP"
         )
-    return schedule.Throttle(throttle.limit, addresses.join(pod_ip, schedule.PORT))
+    return throttling.Throttle(throttle.limit, addresses.join(pod_ip, schedule.PORT))
 
 
 def _listen(config: configs.AgentConfig, opened: contextlib.ExitStack) -> tuple[socket.socket, str]:

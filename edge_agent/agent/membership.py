@@ -27,7 +27,7 @@ from federation.trust import bundle, following, pinning
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc, keepalive, limits
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _log = logs.get_logger(__name__)
 
@@ -68,7 +68,7 @@ async def take_part(
     evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
     dial: credentials.Dial = credentials.own_channel,
-    throttle: schedule.Throttle = schedule.UNLIMITED,
+    throttle: throttling.Throttle = throttling.UNLIMITED,
 ) -> None:
     """Run the agent until cancelled, and connect it to the hub once the edge has joined.
 

@@ -7,7 +7,7 @@ import pathlib
 import pydantic
 
 from federation.telemetry import logs
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 PORT = 8444
 
@@ -33,7 +33,7 @@ class GateConfig(pydantic.BaseModel):
     """The HTTP proxy to the hub, as http://HOST:PORT; empty: HTTPS_PROXY and NO_PROXY of the environment."""
     proxy_login_directory: pathlib.Path = pathlib.Path("/etc/hanse/proxy")
     """The directory with the files `username` and `password`, if `proxy` needs them."""
-    throttle: schedule.Throttle = schedule.UNLIMITED
+    throttle: throttling.Throttle = throttling.UNLIMITED
     """The edge's bandwidth limit, and where the agent hands out turns under it."""
     audit_to_stdout: bool = False
     """Whether the gate also prints the lines of the audit log to its standard output."""

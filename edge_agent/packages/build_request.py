@@ -12,7 +12,7 @@ import pathlib
 import pydantic
 
 from federation.api import package_indexes
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 BUILT = "Built"
 
@@ -47,7 +47,7 @@ class BuildRequest(pydantic.BaseModel):
     address: str
     server_name: str
     proxy: str = pydantic.Field(default="", repr=False)
-    throttle: schedule.Throttle = schedule.UNLIMITED
+    throttle: throttling.Throttle = throttling.UNLIMITED
     is_complete: bool = False
     has_gpu: bool = False
     mirrors: package_indexes.Indexes = ()

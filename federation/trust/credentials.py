@@ -23,7 +23,7 @@ import structlog
 from federation.trust import bundle, certificates, directory, name_filters, tls
 from federation.trust import identity as identities
 from federation.wire import addresses, limits, proxies
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, throttling
 
 _log = structlog.get_logger(__name__)
 
@@ -128,7 +128,7 @@ class CredentialDirectory:
         address: str,
         server_name: str,
         options: Options = (),
-        throttle: schedule.Throttle = schedule.UNLIMITED,
+        throttle: throttling.Throttle = throttling.UNLIMITED,
     ) -> ReloadingChannel:
         """Return a channel that follows changes of the files. See `ReloadingChannel`."""
         return ReloadingChannel(self, address, server_name, options, throttle)
@@ -150,7 +150,7 @@ class ReloadingChannel:
         address: str,
         server_name: str,
         options: Options = (),
-        throttle: schedule.Throttle = schedule.UNLIMITED,
+        throttle: throttling.Throttle = throttling.UNLIMITED,
     ) -> None:
         self._credentials = credentials
         self._address = address

@@ -28,7 +28,7 @@ from cryptography import x509
 
 from federation.trust import certificates, connection_errors, outer_tls
 from federation.wire import addresses, proxies, tunnels
-from federation.wire.bandwidth import relay, schedule
+from federation.wire.bandwidth import relay, schedule, throttling
 
 _log = structlog.get_logger(__name__)
 
@@ -54,7 +54,10 @@ class Way(enum.Enum):
 
 
 async def find_relay(
-    address: str, server_name: str, ips: Sequence[str] = (), throttle: schedule.Throttle = schedule.UNLIMITED
+    address: str,
+    server_name: str,
+    ips: Sequence[str] = (),
+    throttle: throttling.Throttle = throttling.UNLIMITED,
 ) -> str:
     """Return the gRPC target to use in place of the hub's host:port; empty if connections go directly.
 
@@ -78,7 +81,7 @@ async def find_relay(
     return hub.find_paced_target(throttle) if throttle else hub.relay_target
 
 
-def explain_pacing_failure(address: str, throttle: schedule.Throttle) -> str:
+def explain_pacing_failure(address: str, throttle: throttling.Throttle) -> str:
     """Return why the pacing relay could not open its last connection; empty if it could, or if there is none.
 
     The hub may read the result, so it has no address of the owner's proxy.
@@ -139,10 +142,10 @@ class _Hub:
         self._address = address
         self._host, self._port = addresses.split(address)
         self._lock = threading.Lock()
-        self.pacing_relays: dict[schedule.Throttle, relay.Relay] = {}
-        self._paced_outer_relays: dict[schedule.Throttle, outer_tls.Relay] = {}
+        self.pacing_relays: dict[throttling.Throttle, relay.Relay] = {}
+        self._paced_outer_relays: dict[throttling.Throttle, outer_tls.Relay] = {}
 
-    def find_paced_target(self, throttle: schedule.Throttle) -> str:
+    def find_paced_target(self, throttle: throttling.Throttle) -> str:
         """Return the gRPC target that takes the current way within a bandwidth limit. Raises: OSError."""
         if throttle not in self.pacing_relays:
             self.pacing_relays[throttle] = relay.Relay(throttle, self._connect)

@@ -23,7 +23,7 @@ from flwr.app import Message
 from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.gate import local_certificates
 from federation.telemetry import logs
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, throttling
 from tests.fakes import exchange, fine_tuning, gated_edge, shaped_link, throttles
 
 
@@ -43,7 +43,7 @@ async def forward(listener: socket.socket, port: int) -> asyncio.Server:
 
 
 def start_training(
-    opened: contextlib.ExitStack, hub: str, throttle: schedule.Throttle, downloaded: threading.Barrier
+    opened: contextlib.ExitStack, hub: str, throttle: throttling.Throttle, downloaded: threading.Barrier
 ) -> exchange.Federation:
     def train(message: Message, _: object) -> Message:
         downloaded.wait()

@@ -19,7 +19,7 @@ from federation.flower import messages
 from federation.trust import calls, credentials, directory
 from federation.wire import codec, exchange_call, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 NAME = "client-a"
 EXAMPLES = 40
@@ -129,7 +129,7 @@ class FilteredEdge:
     def __init__(self, path: pathlib.Path, stack: contextlib.AsyncExitStack) -> None:
         self.path, self._stack = path, stack
         self.state = path / "state"
-        self.throttle = schedule.UNLIMITED
+        self.throttle = throttling.UNLIMITED
         self.spool = routes.locate_state(self.state, NAME) / "spool"
         self.hub = Peer(pb.AggregatorFrame, frames.client_frames)
         self.client = Peer(pb.ClientFrame, frames.aggregator_frames)

@@ -6,12 +6,12 @@ import contextlib
 import socket
 from collections.abc import Iterator
 
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, schedule, throttling
 
 
 @contextlib.contextmanager
-def running(limit: rates.Limit) -> Iterator[schedule.Throttle]:
+def running(limit: rates.Limit) -> Iterator[throttling.Throttle]:
     listener = socket.create_server(("127.0.0.1", 0))
-    throttle = schedule.Throttle(limit, f"127.0.0.1:{listener.getsockname()[1]}")
+    throttle = throttling.Throttle(limit, f"127.0.0.1:{listener.getsockname()[1]}")
     with schedule.serving(limit, listener):
         yield throttle

@@ -22,7 +22,7 @@ from federation.api import gpus, package_indexes
 from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
 from federation.wire import addresses, assignments
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 CONFIG_NAME = "config.json"
 STATE_KEY_NAME = "state.key"
@@ -162,7 +162,7 @@ class ClientSettings:
     """HOST:PORT with which the edge has joined."""
     package_mirrors: tuple[package_indexes.Index, ...] = ()
     package_mirror_fallback: bool = False
-    package_throttle: schedule.Throttle = schedule.UNLIMITED
+    package_throttle: throttling.Throttle = throttling.UNLIMITED
     runtime_class: str = ""
     """The runtime sets it. It is here so that `setups` notices a change."""
 

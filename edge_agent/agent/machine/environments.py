@@ -24,7 +24,7 @@ from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import interpreter
 from federation.wire import addresses, assignments, proxies
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _NAME, _REQUEST_FILE, _IMAGE, _OUTCOME = "packages", "order.json", "image.json", "outcome.json"
 _Reason = reasons.ClusterReason
@@ -32,7 +32,7 @@ _Reason = reasons.ClusterReason
 
 class Environments:
     def __init__(
-        self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings, throttle: schedule.Throttle
+        self, config: configs.AgentConfig, settings: sandboxes.SandboxSettings, throttle: throttling.Throttle
     ) -> None:
         assert config.machine is not None
         self._machine, self._hub_address, self._settings = config.machine, config.enrollment_address, settings

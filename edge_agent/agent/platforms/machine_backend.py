@@ -39,7 +39,7 @@ from federation.runtime import interface, processes
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from federation.wire import assignments
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _log = logs.get_logger(__name__)
 
@@ -53,7 +53,7 @@ class MachineBackend(process_backend.ProcessBackend):
         self,
         config: configs.AgentConfig,
         settings: sandboxes.SandboxSettings,
-        throttle: schedule.Throttle = schedule.UNLIMITED,
+        throttle: throttling.Throttle = throttling.UNLIMITED,
     ) -> None:
         self._at = at = machine_paths.MachinePaths.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)

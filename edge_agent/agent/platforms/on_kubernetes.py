@@ -40,7 +40,7 @@ from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
 from federation.wire import addresses, denials, proxies
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _log = logs.get_logger(__name__)
 
@@ -151,7 +151,7 @@ async def _run(
     leaving: asyncio.Event,
     evicted: asyncio.Event,
     now: Callable[[], dt.datetime],
-    throttle: schedule.Throttle,
+    throttle: throttling.Throttle,
 ) -> None:
     tolerations = runtime_pods.leaving_lost_nodes(
         [toleration.model_dump(exclude_defaults=True) for toleration in kubernetes.tolerations]

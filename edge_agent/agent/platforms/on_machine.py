@@ -32,7 +32,7 @@ from federation.runtime.sandboxes import cgroups
 from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import durable, tasks, version
 from federation.telemetry import logs
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _log = logs.get_logger(__name__)
 
@@ -57,7 +57,7 @@ async def run(config: configs.AgentConfig, stop: asyncio.Event) -> None:
 
 class _Machine:
     def __init__(
-        self, config: configs.AgentConfig, at: machine_paths.MachinePaths, throttle: schedule.Throttle
+        self, config: configs.AgentConfig, at: machine_paths.MachinePaths, throttle: throttling.Throttle
     ) -> None:
         assert config.machine is not None
         self._config, self._at, self._throttle = config, at, throttle

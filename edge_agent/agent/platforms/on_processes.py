@@ -18,7 +18,7 @@ from federation.audit import files as audit_files
 from federation.runtime import processes
 from federation.system import tasks
 from federation.telemetry import logs
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 
 _log = logs.get_logger(__name__)
 
@@ -39,7 +39,7 @@ def prepare_gate(
     config: configs.AgentConfig,
     backend: process_backend.ProcessBackend,
     address: str,
-    throttle: schedule.Throttle = schedule.UNLIMITED,
+    throttle: throttling.Throttle = throttling.UNLIMITED,
 ) -> gate_config.GateConfig:
     """Write the gate's certificate, and return its settings. Raises: OSError."""
     backend.gate.certify_gate()
@@ -55,7 +55,7 @@ def prepare_gate(
 
 
 async def _run(
-    config: configs.AgentConfig, gate_address: str, throttle: schedule.Throttle, stop: asyncio.Event
+    config: configs.AgentConfig, gate_address: str, throttle: throttling.Throttle, stop: asyncio.Event
 ) -> None:
     assert config.resource_directory is not None
     paths = client_workloads.AgentPaths(config.state_directory.absolute())

@@ -14,6 +14,7 @@ Without a limit, none of this runs.
 
 - `rates`: the limit as owners write it, and the sizes and times that follow from it.
 - `announcement`: tells an aggregator the limit.
+- `throttling`: the limit with the address of the schedule.
 - `schedule`: hands out the turns.
 - `relay`: copies the bytes.
 """

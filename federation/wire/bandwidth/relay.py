@@ -20,7 +20,7 @@ from typing import Final
 import structlog
 
 from federation.system import scratch
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, schedule, throttling
 
 _log = structlog.get_logger(__name__)
 
@@ -43,7 +43,7 @@ class ScheduleUnreachable(OSError):
 class Relay:
     """Paces each connection to a Unix socket, until the process ends. Only its user can reach the socket."""
 
-    def __init__(self, throttle: schedule.Throttle, connect: Connect) -> None:
+    def __init__(self, throttle: throttling.Throttle, connect: Connect) -> None:
         """Start to listen. Raises: OSError."""
         self._throttle, self._connect = throttle, connect
         self._round_trip_seconds = 0.0

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import dataclasses
 import socket
 import struct
 import threading
@@ -17,7 +16,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from federation.wire import addresses
-from federation.wire.bandwidth import rates
+from federation.wire.bandwidth import rates, throttling
 
 PORT: Final = 8446
 """Of the agent's pod, for its gate and for the pod that fetches packages."""
@@ -36,26 +35,6 @@ MOST_REMOTE_CONNECTIONS: Final = 8
 ANSWER_SECONDS: Final = 30.0
 
 _REQUEST: Final = struct.Struct("!?I")
-_UNIX: Final = "unix:"
-
-
-@dataclasses.dataclass(frozen=True, slots=True)
-class Throttle:
-    """What a process needs to keep to its edge's limit. address: the schedule's HOST:PORT or unix:PATH."""
-
-    limit: rates.Limit = dataclasses.field(default_factory=rates.Limit)
-    address: str = ""
-
-    def __bool__(self) -> bool:
-        return bool(self.limit)
-
-    @property
-    def socket_path(self) -> str:
-        """The schedule's Unix socket; empty if it has a port."""
-        return self.address.removeprefix(_UNIX) if self.address.startswith(_UNIX) else ""
-
-
-UNLIMITED: Final = Throttle()
 
 
 def turn_bytes(bits_per_second: int) -> int:
@@ -139,7 +118,7 @@ class _Schedule:
 class Turns:
     """One relay's connection to the schedule, for one direction. Its methods block and raise OSError."""
 
-    def __init__(self, throttle: Throttle, direction: str) -> None:
+    def __init__(self, throttle: throttling.Throttle, direction: str) -> None:
         self._is_upload = direction == rates.UPLOAD
         if throttle.socket_path:
             self._connection = connect_to_path(throttle.socket_path)

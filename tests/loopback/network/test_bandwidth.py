@@ -22,7 +22,7 @@ from edge_agent.packages import fetching
 from federation.apps import package_store
 from federation.system import operating_system
 from federation.trust import connection_errors
-from federation.wire.bandwidth import rates, schedule
+from federation.wire.bandwidth import rates, throttling
 from tests.fakes import exchange, filtered_edge, gated_edge, http_proxy, routers, throttles, waiting
 from tests.loopback.packages import delivered_app as delivery
 
@@ -33,7 +33,7 @@ MODEL_BYTES = 1_000_000
 
 
 @contextlib.contextmanager
-def counting() -> Iterator[tuple[schedule.Throttle, collections.Counter[str]]]:
+def counting() -> Iterator[tuple[throttling.Throttle, collections.Counter[str]]]:
     """Yield a throttle whose turns begin immediately, and the bytes that were booked in each direction."""
     booked = collections.Counter[str]()
 
@@ -48,7 +48,7 @@ def counting() -> Iterator[tuple[schedule.Throttle, collections.Counter[str]]]:
     with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
         server.daemon_threads = True
         threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
-        yield schedule.Throttle(FAST, f"127.0.0.1:{server.server_address[1]}"), booked
+        yield throttling.Throttle(FAST, f"127.0.0.1:{server.server_address[1]}"), booked
         server.shutdown()
 
 
@@ -138,7 +138,7 @@ def test_packages_take_turns_and_a_throttled_chunk_is_no_stall(
     monkeypatch.setattr(fetching, "SILENCE_SECONDS", 0.0)
     order = delivery.order_of(app, federation, federation.address)
     with counting() as (throttle, booked):
-        throttle = schedule.Throttle(rates.Limit(download=500_000), throttle.address)
+        throttle = throttling.Throttle(rates.Limit(download=500_000), throttle.address)
         key = fetching.build(order.model_copy(update={"throttle": throttle}))
     assert (
         order.store / package_store.ENVIRONMENTS / key / "files" / "table.bin"
@@ -152,7 +152,7 @@ def test_packages_wait_while_the_agent_hands_out_no_turns(
     monkeypatch.setattr(fetching, "TRIES", 1)
     order = delivery.order_of(app, federation, federation.address)
     with operating_system.reserved_port() as closed_port:
-        throttle = schedule.Throttle(FAST, f"127.0.0.1:{closed_port}")
+        throttle = throttling.Throttle(FAST, f"127.0.0.1:{closed_port}")
         with pytest.raises(
             fetching.NotBuilt, match=f"hub at {federation.address} .* hanse-bandwidth"
         ) as raised:

@@ -20,7 +20,7 @@ from federation.apps import bundle, lock_summary
 from federation.runtime.sandboxes import runtime
 from federation.system import tasks
 from federation.wire import assignments
-from federation.wire.bandwidth import schedule
+from federation.wire.bandwidth import throttling
 from tests.fakes import exchange as fakes
 from tests.fakes import sandbox_host
 from tests.loopback.packages import delivered_app as delivery
@@ -65,7 +65,7 @@ def test_a_client_gets_its_environment(
     (tmp_path / "etc" / "bandwidth").mkdir(parents=True)
     (tmp_path / "etc" / "bandwidth" / "download").write_text(download_limit)
 
-    async def run(throttle: schedule.Throttle) -> None:
+    async def run(throttle: throttling.Throttle) -> None:
         backend = machine_backend.MachineBackend(settings, runtime.SandboxSettings(), throttle)
         backend.bundle_store.put(packed.digest, packed.data)
         credentials = federation.credentials_of(fakes.identity("zurich")).path
