@@ -110,8 +110,10 @@ def _of_the_hub(replicas: int) -> dict[str, Schema]:
 
 
 def _rate(preposition: str) -> Schema:
-    description = f"Limit for all transfers {preposition} the hub together, from `100kbit` to `10Gbit`."
-    return _value("string", description, pattern=f"^{rates.NONE}$|{rates.PATTERN}")
+    description = (
+        f"Limit for all transfers {preposition} the hub together, from `100kbit` to `10Gbit`, or `none`."
+    )
+    return _value("string", description, pattern=rates.SCHEMA_PATTERN)
 
 
 def _value(kind: str, description: str, **keywords: Any) -> Schema:

@@ -40,6 +40,6 @@ resources:
   # Requests and limits of the container `gate`.
   gate: {"requests": {"cpu": "50m", "memory": "128Mi"}, "limits": {"memory": "512Mi"}}
 bandwidth: {}
-  # upload (string): Limit for all transfers to the hub together, from `100kbit` to `10Gbit`.
-  # download (string): Limit for all transfers from the hub together, from `100kbit` to `10Gbit`.
+  # upload (string): Limit for all transfers to the hub together, from `100kbit` to `10Gbit`, or `none`.
+  # download (string): Limit for all transfers from the hub together, from `100kbit` to `10Gbit`, or `none`.
 # global (object): Values of a parent chart. Not used.

@@ -13,9 +13,17 @@ from typing import Any, Final
 from federation.wire import keepalive, limits
 
 NONE: Final = "none"
-PATTERN: Final = r"^([0-9]{1,9}(?:\.[0-9]{1,6})?) ?([kKMG])(?:bit|bit/s|bps)?$"
-"""A bare `2M` counts bits, as in Kubernetes' bandwidth annotations."""
-_UNITS: Final = {"k": 10**3, "K": 10**3, "M": 10**6, "G": 10**9}
+_PATTERN: Final = r"([0-9]{1,9}(?:\.[0-9]{1,6})?) ?([kKMG]|[mg](?=[bB]it))(?:[bB]it|[bB]it/s|bps|b/s)?"
+"""A bare `2M` counts bits, as in Kubernetes' bandwidth annotations. `2mbps` is refused, because tc reads it
+as bytes.
+"""
+_UNITS: Final = {"K": 10**3, "M": 10**6, "G": 10**9}
+_FRACTION: Final = r"(\.[0-9]{1,6})?"
+SCHEMA_PATTERN: Final = (
+    rf"^({NONE}|([1-9][0-9]{{2,6}} ?[kK]|([1-9][0-9]{{0,3}}{_FRACTION}|0\.[1-9][0-9]{{0,5}}) ?M"
+    rf"|(10|[1-9]{_FRACTION}|0\.[1-9][0-9]{{0,5}}) ?G)(bit|bit/s|bps)?)$"
+)
+"""For Helm, which can check only a pattern. Each match is within the range."""
 
 LOWEST_BITS_PER_SECOND: Final = 100_000
 """Below this, several trainings could not finish their TLS handshakes in the time that a hub allows."""
@@ -34,9 +42,9 @@ def parse(text: str) -> int:
     """Return the bits per second of a rate such as `2Mbit`, or 0 for `none`. Raises: InvalidRate."""
     if text == NONE:
         return 0
-    if not (match := re.fullmatch(PATTERN, text)):
+    if not (match := re.fullmatch(_PATTERN, text)):
         raise InvalidRate(f'"{text[:80]}" is not a rate in bits per second; write 500kbit, 2Mbit or {NONE}')
-    bits_per_second = int(decimal.Decimal(match[1]) * _UNITS[match[2]])
+    bits_per_second = int(decimal.Decimal(match[1]) * _UNITS[match[2].upper()])
     if not LOWEST_BITS_PER_SECOND <= bits_per_second <= HIGHEST_BITS_PER_SECOND:
         raise InvalidRate(f'"{text}" is out of range; choose a rate from 100kbit to 10Gbit, or {NONE}')
     return bits_per_second
@@ -71,7 +79,8 @@ def read(directory: pathlib.Path) -> Limit:
     """Return the limit in a directory with one file for each limited direction.
 
     Raises:
-        InvalidRate: A file has no valid rate. The edge must not run without the limit that was meant.
+        InvalidRate: A file has no valid rate, or a misspelled name. The edge must not run without the limit
+            that was meant.
         OSError: A file exists but cannot be read.
     """
 
@@ -83,6 +92,13 @@ def read(directory: pathlib.Path) -> Limit:
         except InvalidRate as error:
             raise InvalidRate(f"the bandwidth limit in {path}: {error}") from error
 
+    names = {path.name for path in directory.iterdir()} if directory.is_dir() else set()
+    # Hidden entries belong to the kubelet, and one such as `upload~` is an editor's backup.
+    known_prefixes = (".", *names.intersection((UPLOAD, DOWNLOAD)))
+    if unknown := sorted(name for name in names if not name.startswith(known_prefixes)):
+        raise InvalidRate(
+            f'{directory} has the unknown key "{unknown[0]}"; rename it to {UPLOAD} or {DOWNLOAD}'
+        )
     return Limit(read_rate(directory / UPLOAD), read_rate(directory / DOWNLOAD))
 
 

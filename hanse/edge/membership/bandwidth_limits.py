@@ -10,8 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from federation.wire.bandwidth import rates
-from hanse.edge.membership import installed
+from hanse.edge.membership import edge_manifests, installed
 from hanse.session.errors import Refused
+
+
+class LimitRefused(Refused):
+    """The installed agent cannot get this limit."""
 
 
 def check(upload: str, download: str) -> dict[str, str]:
@@ -27,9 +31,14 @@ def check(upload: str, download: str) -> dict[str, str]:
 
 def merge(requested: Mapping[str, str], installation: installed.Installed) -> dict[str, str]:
     """Return the rates that a join stores; empty if it leaves them alone. Raises: Refused."""
+    if installation.is_bandwidth_hidden and requested:
+        raise LimitRefused(
+            f"nothing was changed, because you may not read the {edge_manifests.BANDWIDTH} ConfigMap, which "
+            "may hold a limit; ask for permission to get and patch it"
+        )
     if installation.is_bandwidth_from_helm:
         if changes(requested, installation):
-            raise Refused(
+            raise LimitRefused(
                 "nothing was changed, because Helm manages this edge's bandwidth limit; set the chart's "
                 "values bandwidth.upload and bandwidth.download instead"
             )
@@ -40,13 +49,18 @@ def merge(requested: Mapping[str, str], installation: installed.Installed) -> di
 
 
 def changes(requested: Mapping[str, str], installation: installed.Installed) -> bool:
-    return any(rate != installation.bandwidth.get(key, rates.NONE) for key, rate in requested.items())
+    try:
+        return _parse({**installation.bandwidth, **requested}) != _parse(installation.bandwidth)
+    except LimitRefused:  # a stored rate is damaged
+        return bool(requested)
 
 
 def check_agent(requested: Mapping[str, str], installation: installed.Installed) -> None:
     """Refuse a limit for an installed agent that stays as it is and would ignore it."""
     if installation.ignores_bandwidth and _parse(requested):
-        raise Refused("nothing was changed, because this agent is too old for a bandwidth limit; upgrade it")
+        raise LimitRefused(
+            "nothing was changed, because this agent is too old for a bandwidth limit; upgrade it"
+        )
 
 
 def describe(stored: Mapping[str, str]) -> str:
@@ -59,7 +73,7 @@ def _parse(stored: Mapping[str, str]) -> rates.Limit:
         try:
             return rates.parse(stored.get(direction, "").strip() or rates.NONE)
         except rates.InvalidRate as error:
-            raise Refused(
+            raise LimitRefused(
                 f"the stored {direction} limit {error}, and pass it as --{direction}-limit"
             ) from error
 

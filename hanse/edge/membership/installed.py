@@ -37,6 +37,7 @@ class Installed:
     certified_pins: those of the CAs that are stored with the certificate; empty if they are unknown.
     lacks_proxy_mount: its Deployment is older than the proxy's Secret.
     bandwidth: its stored rates, by direction. is_bandwidth_from_helm: Helm manages them.
+    is_bandwidth_hidden: the user may not read them, as with a role that was written for 0.10.0.
     ignores_bandwidth: its Deployment is older than bandwidth limits.
     """
 
@@ -49,6 +50,7 @@ class Installed:
     certified_pins: tuple[str, ...] = ()
     bandwidth: Mapping[str, str] = dataclasses.field(default_factory=dict)
     is_bandwidth_from_helm: bool = False
+    is_bandwidth_hidden: bool = False
     ignores_bandwidth: bool = False
 
     @property
@@ -169,7 +171,10 @@ def _ignores_bandwidth(agent: client.Object | None) -> bool:
 
 
 async def _add_bandwidth(api: client.Client, namespace: str, installation: Installed) -> Installed:
-    config_map = await kube_api.absent_is_none(api.get("ConfigMap", edge_manifests.BANDWIDTH, namespace))
+    try:
+        config_map = await kube_api.absent_is_none(api.get("ConfigMap", edge_manifests.BANDWIDTH, namespace))
+    except errors.Forbidden:
+        return dataclasses.replace(installation, is_bandwidth_hidden=True)
     if config_map is None:
         return installation
     manager = (config_map["metadata"].get("labels") or {}).get("app.kubernetes.io/managed-by")

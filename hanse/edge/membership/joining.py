@@ -243,12 +243,24 @@ def plan_for_printing(session: Session, request: Request) -> JoinPlan:
             if installation.cluster != fresh.invitation.cluster:
                 return fresh
             planned = plan(request, installation)
+            _note_pending_limit(connected, request, installation)
             manifests = await _fit_to_cluster(connected, planned, planned.manifests)
             return dataclasses.replace(planned, manifests=manifests)
 
-    with contextlib.suppress(Refused, TimeoutError, errors.NotConfigured, errors.KubernetesError):
+    try:
         return session.run(keep_settings)
-    return fresh
+    except bandwidth_limits.LimitRefused:
+        raise
+    except (Refused, TimeoutError, errors.NotConfigured, errors.KubernetesError):
+        return fresh
+
+
+def _note_pending_limit(session: Session, request: Request, installation: installed.Installed) -> None:
+    if request.only_invitation and bandwidth_limits.changes(request.bandwidth, installation):
+        session.note(
+            "a running agent uses the new bandwidth limit only after `kubectl -n "
+            f"{request.namespace} rollout restart deployment/{edge_manifests.AGENT}`"
+        )
 
 
 async def join(session: Session, request: Request, *, timeout: float, skip_checks: bool = False) -> JoinPlan:
@@ -288,11 +300,7 @@ async def join(session: Session, request: Request, *, timeout: float, skip_check
     report(f"{len(planned.all_manifests)} objects applied; the agent starts in namespace {namespace}")
     if summary := bandwidth_limits.describe(invitation.bandwidth):
         report(summary)
-    if request.only_invitation and bandwidth_limits.changes(request.bandwidth, planned.installation):
-        session.note(
-            "a running agent uses the new bandwidth limit only after `kubectl -n "
-            f"{namespace} rollout restart deployment/{edge_manifests.AGENT}`"
-        )
+    _note_pending_limit(session, request, planned.installation)
     where = "" if namespace == edge_manifests.NAMESPACE else f" -n {namespace}"
     undo = (
         "" if planned.installation.has_joined else f". To remove what was installed, run `hanse leave{where}`"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import heapq
+import re
 import socket
 import string
 from pathlib import Path
@@ -24,6 +25,9 @@ TWO_MBIT = rates.Limit(2_000_000, 2_000_000)
     [
         ("2Mbit", 2_000_000),
         ("2M", 2_000_000),
+        ("2mbit", 2_000_000),
+        ("2 MBit/s", 2_000_000),
+        ("2Mb/s", 2_000_000),
         ("1.5 Mbit/s", 1_500_000),
         ("100kbps", 100_000),
         ("10Gbit", 10**10),
@@ -34,7 +38,9 @@ def test_parse_reads_bits_per_second(text: str, bits_per_second: int) -> None:
     assert rates.parse(text) == bits_per_second
 
 
-@pytest.mark.parametrize("text", ["2", "2MB", "2MB/s", "2Mi", "2m", "0M", "99k", "11G", "-2M", "2M\n", ""])
+@pytest.mark.parametrize(
+    "text", ["2", "2MB", "2MB/s", "2Mi", "2m", "2mbps", "0M", "99k", "11G", "-2M", "2M\n", ""]
+)
 def test_parse_refuses_other_units_and_rates_out_of_range(text: str) -> None:
     with pytest.raises(rates.InvalidRate):
         rates.parse(text)
@@ -56,6 +62,27 @@ def test_read_takes_each_direction_from_its_file_and_fails_closed(tmp_path: Path
         (tmp_path / "upload").write_bytes(content)
         with pytest.raises(rates.InvalidRate, match="upload"):
             rates.read(tmp_path)
+
+
+@pytest.mark.parametrize("name", ["upload-limit", "Download"])
+def test_read_refuses_a_misspelled_key_but_no_backup(tmp_path: Path, name: str) -> None:
+    for accepted in ("download", "download~", "..data"):
+        (tmp_path / accepted).write_text("2Mbit")
+    assert rates.read(tmp_path).download == 2_000_000
+    (tmp_path / "download").unlink()
+    (tmp_path / "download~").rename(tmp_path / name)
+    with pytest.raises(rates.InvalidRate, match=name):
+        rates.read(tmp_path)
+
+
+@hypothesis.given(strategies.from_regex(rates.SCHEMA_PATTERN, fullmatch=True))
+def test_an_agent_starts_with_each_rate_that_helm_accepts(text: str) -> None:
+    assert bool(rates.parse(text)) == (text != "none")
+
+
+def test_helm_accepts_the_usual_rates() -> None:
+    usual = ("100kbit", "0.5Mbit", "2Mbit", "1.5 Mbit/s", "10Gbit", "none")
+    assert all(re.search(rates.SCHEMA_PATTERN, text) for text in usual)
 
 
 def test_no_limit_changes_no_option_and_no_chunk() -> None:

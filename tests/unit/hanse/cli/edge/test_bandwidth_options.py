@@ -2,13 +2,18 @@
 
 from __future__ import annotations
 
+import asyncio
 import dataclasses
+import json
 
 import pytest
 
+from federation.kube import client, errors, memory
 from hanse.edge.membership import edge_manifests, installed, joining
 from hanse.session.errors import Refused
-from tests.fakes import fast_yaml, terminal
+from hanse.session.reporter import Reporter
+from hanse.session.session import Session
+from tests.fakes import api_server, fast_yaml, terminal
 from tests.fakes.invitations import CA_HASH, TOKEN
 
 REQUEST = joining.Request("hub.example.org:443", TOKEN, CA_HASH, "zurich")
@@ -45,7 +50,7 @@ def test_a_repeated_join_keeps_the_limit_and_a_changed_one_replaces_the_pod() ->
 
 def test_a_limit_of_helm_is_left_to_helm() -> None:
     from_helm = dataclasses.replace(LIMITED, is_bandwidth_from_helm=True)
-    assert "hanse-bandwidth" not in list_config_maps(plan(from_helm, upload="1Mbit"))
+    assert "hanse-bandwidth" not in list_config_maps(plan(from_helm, upload="1M"))
     with pytest.raises(Refused, match="Helm manages"):
         plan(from_helm, upload="3Mbit")
 
@@ -65,3 +70,45 @@ def test_a_damaged_stored_limit_is_refused_until_an_option_replaces_it() -> None
     with pytest.raises(Refused, match="pass it as --upload-limit"):
         plan(damaged)
     assert list_config_maps(plan(damaged, upload="1M"))["hanse-bandwidth"] == {"upload": "1M"}
+
+
+async def test_printed_manifests_keep_the_settings_or_say_why_a_limit_cannot_be_set(tmp_path) -> None:
+    class Notes(Reporter):
+        def note(self, text: str) -> None:
+            notes.append(text)
+
+    def print_manifests() -> joining.JoinPlan:
+        request = dataclasses.replace(REQUEST, only_invitation=True, bandwidth={"upload": "2Mbit"})
+        return joining.plan_for_printing(Session(server.kubeconfig, None, Notes()), request)
+
+    notes: list[str] = []
+    async with (
+        api_server.ApiServer(tmp_path) as server,
+        await client.Client.connect(server.kubeconfig) as api,
+    ):
+        manifests = {item["kind"]: item for item in plan(installed.Installed())}
+        settings = json.loads(manifests["ConfigMap"]["data"]["config.json"]) | {"log_level": "DEBUG"}
+        await api.apply(manifests["ConfigMap"] | {"data": {"config.json": json.dumps(settings)}})
+        await api.apply(manifests["Deployment"])
+        assert "DEBUG" in json.dumps((await asyncio.to_thread(print_manifests)).manifests)
+        assert any("rollout restart" in note for note in notes)
+
+        manifests["Deployment"]["spec"]["template"]["spec"]["volumes"] = []
+        await api.apply(manifests["Deployment"])
+        with pytest.raises(Refused, match="too old"):
+            await asyncio.to_thread(print_manifests)
+
+
+async def test_a_role_that_hides_the_limit_prevents_only_its_change() -> None:
+    class Restricted(memory.MemoryStore):
+        async def get(self, kind, name, namespace=""):
+            if name == "hanse-bandwidth":
+                raise errors.Forbidden("not among the role's resourceNames")
+            return await super().get(kind, name, namespace)
+
+    (settings,) = (item for item in plan(installed.Installed()) if item["kind"] == "ConfigMap")
+    installation = await installed.find(Restricted([settings]), "hanse")
+    assert installation.cluster == "zurich"
+    assert "hanse-bandwidth" not in list_config_maps(plan(installation))
+    with pytest.raises(Refused, match="may not read"):
+        plan(installation, upload="1Mbit")
