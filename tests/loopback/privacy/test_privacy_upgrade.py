@@ -17,12 +17,13 @@ pytestmark = pytest.mark.slow
 WITHOUT_CONSENT = {"dataset": {"privacy": {"noise": None}}, "assignment": {"rounds": 4}}
 FIRST_ROUND = f"""
 import pathlib, sys
-from tests.loopback.protections.noise_offers import Hub
+from tests.loopback.protections.test_offers_of_noise import Hub
 hub = Hub(pathlib.Path(sys.argv[1]))
 for edge in hub.edges:
     edge.set(**{WITHOUT_CONSENT})
 assert not hub.ask_north("train", hub.invite("train", None)).error
 """
+"""It runs in the source of 0.9.0, with that release's builders."""
 
 
 @pytest.fixture(scope="module")
