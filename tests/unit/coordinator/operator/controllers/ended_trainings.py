@@ -9,7 +9,7 @@ from federation.runtime import interface as runtimes
 from tests.fakes import controller_scene
 
 KEY, DONE = controller_scene.KEY, controller_scene.DONE
-Scene, scene = controller_scene.Scene, controller_scene.scene
+Scene = controller_scene.Scene
 
 
 async def finish(scene: Scene, finished: final_report.Finished = DONE) -> None:

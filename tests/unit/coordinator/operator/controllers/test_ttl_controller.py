@@ -27,6 +27,8 @@ from tests.unit.coordinator.operator.controllers.ended_trainings import (
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
 
+scene = controller_scene.scene
+
 
 async def train(scene: Scene, **spec: Any) -> None:
     """Apply the training and play it to its end."""
