@@ -179,3 +179,74 @@ def test_an_edge_that_can_compare_the_candidate_is_awaited(ballot, edge) -> None
 def test_catching_up_earns_an_overdue_edge_another_hour(report) -> None:
     overdue = seat(Mark.NONE, "a.1", wait=ballots.Wait(is_overdue=True))
     assert advance(OPEN, {"kiel": (overdue, report)}).seats["kiel"].wait.until == HOUR
+
+
+def test_without_a_candidate_or_an_incumbent_nothing_is_decided() -> None:
+    assert advance(Ballot("a.2"), {}, newest="a.2") == Ballot("a.2")
+    assert Ballot("a.2").offered == "a.2"
+    first = Ballot(candidate="a.1")
+    assert advance(first, {}) == first
+    served = {"kiel": (Seat(), Report(State.SERVING, "a.1"))}
+    assert advance(Ballot(), served, siblings=["a.1"]).accepted == "a.1"
+    assert advance(Ballot(), {}, newest="a.1", passes_at_hub=lambda *_: False).candidate == "a.1"
+    assert advance(Ballot("a.1"), served).seats["kiel"].mark is Mark.NONE
+
+
+def test_of_the_edges_that_have_all_left_only_the_objectors_keep_their_seats() -> None:
+    seated = {"kiel": (seat(Mark.REJECTED, "a.2"), None), "riga": (seat(Mark.PASSED, "a.2"), None)}
+    assert list(advance(OPEN, seated, edges={}).seats) == ["kiel"]
+
+
+def test_an_edge_that_is_ahead_gets_the_accepted_candidate() -> None:
+    assert ballots.choose_request(ACCEPTED, seat(Mark.NONE, "b.2", is_ahead=True), "a.3") == Request("a.3")
+
+
+def test_a_ballot_records_the_rollout_of_its_marks() -> None:
+    passed, silent = (seat(Mark.PASSED, "a.3"), None), (seat(Mark.VOTER, "a.2"), None)
+    edges = {"kiel": passed, "riga": silent}
+    assert advance(Ballot("a.2"), {}, rollout="new").rollout == "new"
+    assert advance(ACCEPTED, edges, rollout="new", newest="a.4").rollout == "new"
+    changed = advance(ACCEPTED, edges, rollout="new")
+    assert advance(changed, edges, rollout="").rollout not in ("", "new")
+    closed = advance(dataclasses.replace(ACCEPTED, rollout="old"), {"kiel": passed}, rollout="old")
+    assert (closed.candidate, closed.rollout) == ("", "old")
+
+
+def test_a_winner_stays_one_and_awaits_nobody_although_an_edge_returns() -> None:
+    won = dataclasses.replace(OPEN, has_won=True)
+    following = advance(
+        won, {"kiel": (seat(Mark.PASSED, "a.2"), None), "riga": (seat(Mark.VOTER, "a.2"), None)}
+    )
+    assert following.has_won and not ballots.count(following).awaited
+
+
+def test_a_version_that_won_without_votes_is_accepted_at_an_edge_and_stays_so() -> None:
+    won, behind = dataclasses.replace(OPEN, has_won=True), (seat(Mark.NONE, "a.1"), None)
+    assert advance(won, {"kiel": (seat(Mark.NONE, "a.3"), None), "riga": behind}).accepted == "a.3"
+    assert advance(ACCEPTED, {"riga": behind}).accepted == "a.3"
+
+
+def test_a_pass_whose_pods_have_not_started_cannot_become_a_late_rejection() -> None:
+    edges = {"kiel": (seat(Mark.PASSED, "a.3"), None), "riga": (seat(Mark.PASSED, "a.2"), None)}
+    assert advance(ACCEPTED, edges | {"lyon": (seat(Mark.VOTER, "a.2"), None)}).candidate == ""
+
+
+def test_only_an_edge_that_is_blocked_is_excused_after_an_hour() -> None:
+    waiting = seat(Mark.NONE, "a.1", wait=ballots.Wait(blocked_since=0))
+    for ballot, state, mark in (
+        (OPEN, State.REFUSED, Mark.EXCUSED),
+        (OPEN, State.WAITING_FOR_MODEL, Mark.NONE),
+        (Ballot("a.2"), State.REFUSED, Mark.NONE),
+        (ACCEPTED, State.REFUSED, Mark.NONE),
+    ):
+        assert advance(ballot, {"kiel": (waiting, Report(state, "a.1"))}, now=HOUR).seats["kiel"].mark is mark
+
+
+def test_an_overdue_edge_stays_overdue_between_ballots_and_while_it_repeats_itself() -> None:
+    overdue = ballots.Wait(is_overdue=True)
+    assert (
+        advance(Ballot("a.2"), {"kiel": (seat(Mark.NONE, "a.2", wait=overdue), None)}).seats["kiel"].wait
+        == overdue
+    )
+    again = (seat(Mark.VOTER, "a.1", wait=overdue), Report(State.KEPT_OLDER_VERSION, "a.1", "a.2"))
+    assert advance(OPEN, {"kiel": again}).seats["kiel"].wait.is_overdue
