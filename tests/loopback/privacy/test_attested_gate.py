@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 import concurrent.futures
+import contextlib
 import dataclasses
+import os
+import pathlib
 from typing import Any
 
 import grpc.aio
 import pytest
 
+from coordinator.aggregator import app_loader, config, hosts, past, progress_collector, service
 from coordinator.aggregator import certificate as aggregator_certificate
-from coordinator.aggregator import config, service
+from coordinator.aggregator.serverapp import loading
 from edge_agent.gate import attestation
 from federation import gate_key
 from federation.attestation import guest_policy
@@ -233,3 +237,19 @@ def test_a_certificate_of_the_hub_alone_opens_no_session(scene: Scene, cluster: 
         scene.federation.call(greet())
     with pytest.raises(grpc.aio.AioRpcError, match="another gate as zurich"):
         scene.introduce("zurich", STRANGER)
+
+
+def test_only_a_guest_refuses_a_function_outside_the_app(scene: Scene, tmp_path: pathlib.Path) -> None:
+    """Gates verify the app, but not a strategy's parameters."""
+    scene.edge.open()
+    strategy = {"name": "FedAvg", "rounds": 1, "parameters": {"initial-arrays": "os:getcwd"}}
+    spec, progress = specs.spec(strategy=strategy), progress_collector.Collector()
+    (work := tmp_path / "loading").mkdir()
+    places = {"work_directory": work, "journal_directory": work / "journal", "app_bundle": None}
+    settings = config.AggregatorConfig.read(confidential.configuration()).model_copy(update=places)
+    recovered = past.recover(settings, spec, progress)
+    with contextlib.closing(recovered.journal), contextlib.chdir(tmp_path):
+        assert app_loader.AppLoader(settings, spec, progress, recovered, hosts.Host()).load().total
+        os.chdir(tmp_path)  # the next load replaces the app's directory
+        with pytest.raises(loading.StrategyInvalidError, match="packed app"):
+            app_loader.AppLoader(settings, spec, progress, recovered, scene.federation.guest).load()

@@ -11,12 +11,14 @@ import pytest
 from edge_agent.agent import events, lifecycle
 from edge_agent.agent.clients import app_environments, client_workloads, environment_mounts, package_pods
 from edge_agent.agent.platforms import kubernetes_backend
+from edge_agent.packages import build_request
 from edge_agent.policy import decision
 from federation.api import app_packages, reasons
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.runtime import interface, pods
 from federation.wire.assignment_states import AssignmentState
+from federation.wire.bandwidth import rates, schedule, throttling
 from tests.fakes import client_pods, wheels
 from tests.process import federations
 
@@ -134,3 +136,13 @@ async def test_a_lock_that_the_hub_did_not_announce_starts_no_client(
         app_environments.NoEnvironment, match="other packages and files than the hub has announced"
     ):
         await backend.provide_environment(assignment, print, lambda: None)
+
+
+def test_the_pod_keeps_to_the_bandwidth_limit_and_reaches_the_agent_only_for_that() -> None:
+    def list_agent_ports(workload: interface.Workload) -> list[int]:
+        return [to.port for to in workload.pod.egress if to.port == schedule.PORT]
+
+    throttle = throttling.Throttle(rates.Limit(download=2_000_000), "192.0.2.7:8446")
+    limited = fetching_pod(dataclasses.replace(SETTINGS, package_throttle=throttle))
+    assert build_request.BuildRequest.model_validate_json(limited.files["order.json"]).throttle == throttle
+    assert (list_agent_ports(limited), list_agent_ports(fetching_pod())) == ([8446], [])
