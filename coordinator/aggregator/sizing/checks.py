@@ -183,14 +183,15 @@ def _check_links(sizes: Sizes) -> Iterator[Finding]:
     slowest = max(too_slow, key=seconds_by_cluster.__getitem__)
     seconds = seconds_by_cluster[slowest]
     transfers = "to receive the model and return" if links.counts_download else "to return"
-    others = f" Also too slow: {sentences.listed([name for name in too_slow if name != slowest])}."
+    other_clusters = [name for name in too_slow if name != slowest]
+    about_others = f" Also too slow: {sentences.listed(other_clusters)}." if other_clusters else ""
     yield Finding(
         Reason.LIMIT_TOO_LOW,
         f'Under its bandwidth limit ({links.limits[slowest]}), "{slowest}" needs {math.ceil(seconds)} s '
         f"{transfers} a whole update of {sentences.size(sizes.model_bytes)}, but a round waits only "
         f"{deadline:g} s. Raise spec.round.deadlineSeconds to at least "
         f"{math.ceil(seconds * DEADLINE_RESERVE)} plus the app's time, or more if other trainings share the "
-        f"link.{others if len(too_slow) > 1 else ''}",
+        f"link.{about_others}",
     )
 
 

@@ -57,11 +57,8 @@ def answer(table: reading.Table, settings: Settings) -> RecordDict:
         summary = summaries.summarize(table, settings)
     except TooFewPersons as refusal:
         return RecordDict({"refusal": ConfigRecord({"text": str(refusal)})})
-    for name in (
-        ()
-        if settings.person
-        else sorted(table.columns.keys() & set(settings.ignore) - table.kept - {settings.time})
-    ):
+    ignored_names = table.columns.keys() & set(settings.ignore) - table.kept - {settings.time}
+    for name in () if settings.person else sorted(ignored_names):
         parts = [summaries.of_column(table, name, as_categories=notation.is_concept_id(name))]
         if schema_inference.is_id(name, parts) and schema_inference.is_repeated(parts):
             summary.repeated_ids.append(name)
