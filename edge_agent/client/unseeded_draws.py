@@ -8,7 +8,6 @@ global generators of Python, numpy and torch, and `numpy.random.default_rng()`. 
 from __future__ import annotations
 
 import contextlib
-import functools
 import pickle
 import random
 import sys
@@ -18,6 +17,7 @@ from typing import Any
 
 import numpy as np
 
+from edge_agent.client import stand_ins
 from federation.system import import_hooks
 
 
@@ -57,7 +57,7 @@ class UnseededDraws:
             original(*arguments, **options)
             unseeded_state = None if _has_seed(*arguments, **options) else read_state()
 
-        with _wrapping(module, "seed", seed):
+        with stand_ins.wrapping(module, "seed", seed):
             yield
         check()
 
@@ -71,7 +71,7 @@ class UnseededDraws:
                 first_states.append((generator, generator.bit_generator.state))
             return generator
 
-        with _wrapping(np.random, "default_rng", create):
+        with stand_ins.wrapping(np.random, "default_rng", create):
             yield
         if any(generator.bit_generator.state != state for generator, state in first_states):
             self._note_draw()
@@ -92,21 +92,3 @@ class UnseededDraws:
 
 def _has_seed(*arguments: object, **options: object) -> bool:
     return next(iter((*arguments, *options.values())), None) is not None
-
-
-@contextlib.contextmanager
-def _wrapping(module: types.ModuleType, name: str, wrapper: Callable[..., object]) -> Iterator[None]:
-    original, is_active = getattr(module, name), True
-
-    @functools.wraps(original)
-    def call(*arguments: Any, **options: Any) -> object:
-        # A script that has imported the function by name keeps this one.
-        return wrapper(original, *arguments, **options) if is_active else original(*arguments, **options)
-
-    setattr(module, name, call)
-    try:
-        yield
-    finally:
-        is_active = False
-        if getattr(module, name) is call:
-            setattr(module, name, original)

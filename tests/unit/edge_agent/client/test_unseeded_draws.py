@@ -1,5 +1,6 @@
 """A script with a large variable may stop only if a second start gives that variable the same value."""
 
+import pickle
 import random
 import types
 
@@ -76,3 +77,15 @@ def test_the_observation_ends_with_the_load() -> None:
     assert np.random.random() == np.random.RandomState(1).random()
     assert not draws.affects_arrays
     assert (random.seed, np.random.seed, np.random.default_rng) == originals
+
+
+def test_a_function_that_the_script_has_kept_behaves_like_the_original() -> None:
+    with unseeded_draws.UnseededDraws().observing():
+        default_rng = np.random.default_rng
+
+        class Sampler:
+            reseed = random.seed
+
+    assert pickle.loads(pickle.dumps(default_rng)) is np.random.default_rng
+    Sampler().reseed(7)
+    assert random.random() == random.Random(7).random()
