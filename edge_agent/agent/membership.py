@@ -68,7 +68,7 @@ async def take_part(
     evicted: asyncio.Event | None = None,
     now: Callable[[], dt.datetime] = utc_now,
     dial: credentials.Dial = credentials.own_channel,
-    throttle: throttling.Throttle = throttling.UNLIMITED,
+    throttle: throttling.Throttle,
 ) -> None:
     """Run the agent until cancelled, and connect it to the hub once the edge has joined.
 
@@ -140,8 +140,8 @@ async def take_part(
         address = enrollment.control_address or config.enrollment_address
         identity = trust.CredentialDirectory(backend.paths.identity)
         destination = (address, enrollment.control_server_name, CHANNEL_OPTIONS)
-        channel = identity.reloading_channel(*destination)
-        paced_channel = identity.reloading_channel(*destination, throttle) if throttle else None
+        channel = identity.reloading_channel(*destination, throttle=throttling.UNLIMITED)
+        paced_channel = identity.reloading_channel(*destination, throttle=throttle) if throttle else None
         hub = hub_access.Hub(channel, enrollment.trust_domain, address, paced_channel)
         async with contextlib.AsyncExitStack() as opened:
             opened.push_async_callback(channel.close)

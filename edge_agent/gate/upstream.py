@@ -187,7 +187,7 @@ class Upstream:
         ips = () if has_proxy else await self._find_ips(address)  # a proxy resolves the name itself
         try:
             server_name, throttle = self._route.aggregator_server_name, self._config.throttle
-            relay = await name_filters.find_relay(address, server_name, ips, throttle)
+            relay = await name_filters.find_relay(address, server_name, ips, throttle=throttle)
         except OSError as error:
             raise _NoDestination(
                 f"the gate cannot keep the edge's bandwidth limit, because it cannot create a socket in its "

@@ -128,10 +128,11 @@ class CredentialDirectory:
         address: str,
         server_name: str,
         options: Options = (),
-        throttle: throttling.Throttle = throttling.UNLIMITED,
+        *,
+        throttle: throttling.Throttle,
     ) -> ReloadingChannel:
         """Return a channel that follows changes of the files. See `ReloadingChannel`."""
-        return ReloadingChannel(self, address, server_name, options, throttle)
+        return ReloadingChannel(self, address, server_name, options, throttle=throttle)
 
 
 class ReloadingChannel:
@@ -150,7 +151,8 @@ class ReloadingChannel:
         address: str,
         server_name: str,
         options: Options = (),
-        throttle: throttling.Throttle = throttling.UNLIMITED,
+        *,
+        throttle: throttling.Throttle,
     ) -> None:
         self._credentials = credentials
         self._address = address

@@ -57,7 +57,8 @@ async def find_relay(
     address: str,
     server_name: str,
     ips: Sequence[str] = (),
-    throttle: throttling.Throttle = throttling.UNLIMITED,
+    *,
+    throttle: throttling.Throttle,
 ) -> str:
     """Return the gRPC target to use in place of the hub's host:port; empty if connections go directly.
 

@@ -24,6 +24,7 @@ from cryptography import x509
 from federation.trust import bundle, certificates, connection_errors, credentials, name_filters, outer_tls
 from federation.trust import identity as identities
 from federation.wire import addresses, proxies, tunnels
+from federation.wire.bandwidth import throttling
 
 TIMEOUT_SECONDS = 10.0
 
@@ -76,7 +77,7 @@ async def dial(address: str, pin: str, *other_pins: str, trust_domain: str | Non
     authority_pem = certificates.to_pem(authority)
     if cause := await name_filters.explain(address, server_name):
         raise HubUnreachable(cause)
-    target = await name_filters.find_relay(address, server_name) or address
+    target = await name_filters.find_relay(address, server_name, throttle=throttling.UNLIMITED) or address
     channel = credentials.channel_to_authority(target, server_name, authority_pem)
     return PinnedHub(channel, authority_pem, domain)
 

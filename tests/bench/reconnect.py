@@ -24,6 +24,7 @@ from edge_agent.agent import hub_link, hub_sender, membership
 from federation.system import open_files, tasks
 from federation.telemetry import logs
 from federation.trust import credentials, identity
+from federation.wire.bandwidth import throttling
 from tests.bench import figures, hanse, machine, parts
 from tests.fakes import written
 
@@ -56,7 +57,10 @@ class _Agents:
             self.all_assigned.clear()
 
         channel = credentials.CredentialDirectory(directory / name).reloading_channel(
-            endpoints.control_address, endpoints.control_server_name, membership.CHANNEL_OPTIONS
+            endpoints.control_address,
+            endpoints.control_server_name,
+            membership.CHANNEL_OPTIONS,
+            throttle=throttling.UNLIMITED,
         )
         await hub_link.Link(
             channel,

@@ -23,6 +23,7 @@ from edge_agent.agent.platforms import kubernetes_backend, machine_backend
 from federation.kube import client
 from federation.runtime import interface
 from federation.runtime.sandboxes import runtime as sandboxes
+from federation.wire.bandwidth import throttling
 from tests.fakes import agent_link, api_server
 from tests.fakes.runtime import FakeRuntime
 
@@ -113,7 +114,9 @@ class Machine(Edge):
             "state_directory": self.paths.state_directory,
         }
         backend = machine_backend.MachineBackend(
-            self.agent.invitation.model_copy(update=settings), sandboxes.SandboxSettings()
+            self.agent.invitation.model_copy(update=settings),
+            sandboxes.SandboxSettings(),
+            throttle=throttling.UNLIMITED,
         )
         backend.runtime, backend.capabilities = runtime, machine_capabilities.Capabilities()
         yield backend

@@ -22,6 +22,7 @@ from federation.trust import authorisation, interceptors
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
+from federation.wire.bandwidth import throttling
 from tests.fakes import certificates as fakes
 from tests.fakes import waiting
 from tests.fakes.runtime import FakeRuntime
@@ -231,7 +232,7 @@ class RunningAgent:
     async def run(self) -> None:
         enrollment = await self.enroll()
         channel = trust.CredentialDirectory(self.paths.identity).reloading_channel(
-            enrollment.control_address, enrollment.control_server_name
+            enrollment.control_address, enrollment.control_server_name, throttle=throttling.UNLIMITED
         )
         settings = agents.AgentSettings(
             cluster=CLUSTER.cluster,

@@ -53,7 +53,7 @@ class MachineBackend(process_backend.ProcessBackend):
         self,
         config: configs.AgentConfig,
         settings: sandboxes.SandboxSettings,
-        throttle: throttling.Throttle = throttling.UNLIMITED,
+        throttle: throttling.Throttle,
     ) -> None:
         self._at = at = machine_paths.MachinePaths.of(config)
         runtime = sandboxes.Sandboxes(at.agent.logs, settings)

@@ -39,7 +39,7 @@ def prepare_gate(
     config: configs.AgentConfig,
     backend: process_backend.ProcessBackend,
     address: str,
-    throttle: throttling.Throttle = throttling.UNLIMITED,
+    throttle: throttling.Throttle,
 ) -> gate_config.GateConfig:
     """Write the gate's certificate, and return its settings. Raises: OSError."""
     backend.gate.certify_gate()

@@ -19,6 +19,7 @@ from federation.runtime import processes
 from federation.system import parent_death, tasks
 from federation.telemetry import logs
 from federation.trust import pinning
+from federation.wire.bandwidth import throttling
 from hanse.simulation.pool import backends, config, edge_logs, runtime
 
 _log = logs.get_logger(__name__)
@@ -132,11 +133,18 @@ async def _run_edge(
             backend.poll_seconds = max(backend.poll_seconds, len(settings.edges) / POLLS_PER_SECOND)
             gates = []
             if edge.has_gate:
-                gate = gate_app.Gate(on_processes.prepare_gate(agent, backend, address))
+                gate = gate_app.Gate(on_processes.prepare_gate(agent, backend, address, throttling.UNLIMITED))
                 with edge_logs.written_to(agent.gate_log or edge.log, process="gate"):
                     gates.append(asyncio.create_task(gate.run()))
             await tasks.together(
-                membership.take_part(agent, backend, on_connection=lambda _: settled.set(), dial=dial), *gates
+                membership.take_part(
+                    agent,
+                    backend,
+                    on_connection=lambda _: settled.set(),
+                    dial=dial,
+                    throttle=throttling.UNLIMITED,
+                ),
+                *gates,
             )
     except Exception:
         _log.exception("agent failed")

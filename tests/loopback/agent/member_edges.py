@@ -12,6 +12,7 @@ from edge_agent.agent import config, membership
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
+from federation.wire.bandwidth import throttling
 from tests.fakes import running_hub, waiting
 from tests.fakes.runtime import FakeRuntime
 
@@ -62,6 +63,7 @@ class Edge:
                 on_connection_error=self._show,
                 on_copy=self.heard_of_copy.set,
                 now=lambda: membership.utc_now() + self.ahead,
+                throttle=throttling.UNLIMITED,
             )
         )
         try:

@@ -11,6 +11,7 @@ import structlog.testing
 from coordinator.operator.sessions import admission
 from edge_agent.agent import hub_link, hub_sender
 from federation.system import tasks
+from federation.wire.bandwidth import throttling
 from tests.fakes import waiting
 from tests.fakes.running_hub import Agent, LocalHub, running
 
@@ -25,7 +26,9 @@ async def hub(tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch) -> AsyncI
 
 async def test_an_agent_returns_when_it_is_told_to(hub: LocalHub) -> None:
     identity = await hub.join("zurich")
-    channel = identity.reloading_channel(hub.endpoints.control_address, hub.endpoints.control_server_name)
+    channel = identity.reloading_channel(
+        hub.endpoints.control_address, hub.endpoints.control_server_name, throttle=throttling.UNLIMITED
+    )
     link = hub_link.Link(
         channel,
         hub_sender.Sender(),

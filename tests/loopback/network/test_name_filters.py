@@ -12,6 +12,7 @@ from edge_agent.agent import credentials as agent_credentials
 from federation.system import operating_system
 from federation.trust import credentials, name_filters, pinning
 from federation.wire import addresses
+from federation.wire.bandwidth import throttling
 from tests.fakes import exchange, gated_edge, routers, running_hub
 from tests.loopback.network import door_scene
 
@@ -57,7 +58,7 @@ async def test_an_agent_joins_and_opens_its_session(
 ) -> None:
     with behind_filter(scene, refusal) as address:
         _, identity = await scene.join()
-        reloading = identity.reloading_channel(address, CONTROL)
+        reloading = identity.reloading_channel(address, CONTROL, throttle=throttling.UNLIMITED)
         async with reloading.use() as channel:
             await greet(channel)
         await reloading.close()
@@ -70,7 +71,7 @@ async def test_the_proxy_refuses_a_direct_channel_and_the_outer_connection_admit
 ) -> None:
     with behind_filter(scene, routers.Refusal.CLOSES) as address:
         _, identity = await scene.join()
-        relay = await name_filters.find_relay(address, CONTROL)
+        relay = await name_filters.find_relay(address, CONTROL, throttle=throttling.UNLIMITED)
         assert pathlib.Path(relay.removeprefix("unix:")).parent.stat().st_mode & 0o077 == 0
         for channel in (
             identity.channel(address, CONTROL),
@@ -86,7 +87,7 @@ async def test_the_proxy_refuses_a_direct_channel_and_the_outer_connection_admit
 async def test_a_wrapped_session_outlasts_new_routes(scene: door_scene.Scene) -> None:
     with behind_filter(scene, routers.Refusal.CLOSES) as address:
         _, identity = await scene.join()
-        relay = await name_filters.find_relay(address, CONTROL)
+        relay = await name_filters.find_relay(address, CONTROL, throttle=throttling.UNLIMITED)
         async with identity.channel(relay, CONTROL) as control:
             agent = running_hub.Agent(control)
             await agent.hello()
@@ -105,7 +106,7 @@ async def test_a_wrapped_session_outlasts_new_routes(scene: door_scene.Scene) ->
 async def test_without_a_filter_nothing_is_wrapped(scene: door_scene.Scene, port: int) -> None:
     scene.door_address = f"{routers.HOST}:{port}"
     await scene.join()
-    assert await name_filters.find_relay(scene.door_address, CONTROL) == ""
+    assert await name_filters.find_relay(scene.door_address, CONTROL, throttle=throttling.UNLIMITED) == ""
 
 
 @pytest.mark.asyncio
@@ -133,7 +134,8 @@ def test_a_gate_trains_through_the_filter_once_its_aggregator_has_a_route(
             routers.running(tmp_path / envoy.BOOTSTRAP, router_port),
             routers.name_filter(tmp_path, router_port, routers.Refusal.CLOSES) as address,
         ):
-            assert asyncio.run(name_filters.find_relay(address, exchange.SERVER_NAME)) == ""
+            search = name_filters.find_relay(address, exchange.SERVER_NAME, throttle=throttling.UNLIMITED)
+            assert asyncio.run(search) == ""
             edge.publish(aggregator_address=address)
             edge.open(hub_address=address)
             edge.client()

@@ -17,6 +17,7 @@ from federation.trust import authorisation, calls, credentials, interceptors, pi
 from federation.trust.authorisation import Revocations
 from federation.trust.identity import ClusterIdentity, CoordinatorIdentity
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
+from federation.wire.bandwidth import throttling
 from federation.wire.denials import Denied, Reason
 from tests.fakes import certificates as fakes
 
@@ -125,7 +126,7 @@ async def test_server_takes_a_renewed_certificate_without_dropping_a_stream(pair
 async def test_client_takes_a_renewed_certificate_without_dropping_a_stream(pair: Pair) -> None:
     """Open streams continue with the old certificate, and the next stream uses the new one."""
     first = pair.edge.summary().serial
-    reloading = pair.edge.reloading_channel(pair.address, HUB.server_name)
+    reloading = pair.edge.reloading_channel(pair.address, HUB.server_name, throttle=throttling.UNLIMITED)
     async with reloading.use() as old:
         stream = hanse_pb2_grpc.ControlStub(old).Session()
         assert await beat(stream) == str(first)
