@@ -21,7 +21,9 @@ import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-_PROBES: Final = (
+from edge_agent.client import stand_ins
+
+_PROBES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
     (glob, "glob"),
     (os, "access"),
     (os.path, "exists"),
@@ -68,16 +70,12 @@ class LoadWatch:
     @contextlib.contextmanager
     def observing(self) -> Iterator[None]:
         _install_audit_hook()
-        originals = [(owner, name, getattr(owner, name)) for owner, name in _PROBES]
-        for owner, name, probe in originals:
-            setattr(owner, name, _wrap_probe(probe))
-        _active.append(self)
-        try:
+        with contextlib.ExitStack() as stack:
+            for owner, name in _PROBES:
+                stack.enter_context(stand_ins.wrapping(owner, name, _observe_probe))
+            _active.append(self)
+            stack.callback(_active.remove, self)
             yield
-        finally:
-            _active.remove(self)
-            for owner, name, probe in originals:
-                setattr(owner, name, probe)
 
     def on_probe(self, path: object, caller: types.FrameType) -> None:
         """Count only the app's own questions, because `shutil.copy` also asks before it overwrites."""
@@ -124,15 +122,11 @@ class LoadWatch:
         return resolved[len(self._directory) + 1 :] if resolved.startswith(self._directory + os.sep) else None
 
 
-def _wrap_probe(probe: Callable[..., bool]) -> Callable[..., bool]:
-    @functools.wraps(probe)
-    def ask(*arguments: Any, **options: Any) -> bool:
-        if _active and arguments:  # a script that has imported the function by name keeps this wrapper
-            with contextlib.suppress(OSError, ValueError):
-                _active[-1].on_probe(arguments[0], sys._getframe(1))
-        return probe(*arguments, **options)
-
-    return ask
+def _observe_probe(probe: Callable[..., object], /, *arguments: Any, **options: Any) -> object:
+    if _active and arguments:
+        with contextlib.suppress(OSError, ValueError):
+            _active[-1].on_probe(arguments[0], sys._getframe(2))  # frame 1 belongs to the stand-in
+    return probe(*arguments, **options)
 
 
 @functools.cache

@@ -1,4 +1,4 @@
-"""Replaces a module's function while a script loads, in a way that the script does not notice later."""
+"""Replaces a function or method while a script loads, in a way that the script does not notice later."""
 
 from __future__ import annotations
 
@@ -13,12 +13,16 @@ from typing import Any
 class _StandIn:
     """A script that imports the function by name keeps this object.
 
-    It is no function, because a class would bind one as a method, and pickle would refuse one that its module
-    no longer has.
+    It is not a function, because a class would always bind one as a method, and pickle would refuse one that
+    its module no longer has. It equals the original, because libraries such as Numba use functions as keys.
     """
 
-    def __init__(self, module: types.ModuleType, name: str, wrapper: Callable[..., object]) -> None:
-        self.original, self._path = getattr(module, name), f"{module.__name__}:{name}"
+    def __init__(self, owner: types.ModuleType | type, name: str, wrapper: Callable[..., object]) -> None:
+        self.original = getattr(owner, name)
+        if isinstance(owner, type):
+            self._path = f"{owner.__module__}:{owner.__qualname__}.{name}"
+        else:
+            self._path = f"{owner.__name__}:{name}"
         self.wrapper: Callable[..., object] | None = wrapper
         functools.update_wrapper(self, self.original, updated=())
 
@@ -27,18 +31,33 @@ class _StandIn:
             return self.original(*arguments, **options)
         return self.wrapper(self.original, *arguments, **options)
 
+    def __get__(self, instance: object, owner: type | None = None) -> object:
+        bind = getattr(type(self.original), "__get__", None)
+        if bind is None or bind(self.original, instance, owner) is self.original:
+            return self
+        return types.MethodType(self, instance)
+
+    def __getattr__(self, name: str) -> object:
+        return getattr(self.original, name)
+
+    def __eq__(self, other: object) -> bool:
+        return bool(self.original == other)
+
+    def __hash__(self) -> int:
+        return hash(self.original)
+
     def __reduce__(self) -> tuple[Callable[[str], Any], tuple[str]]:
         return pkgutil.resolve_name, (self._path,)
 
 
 @contextlib.contextmanager
-def wrapping(module: types.ModuleType, name: str, wrapper: Callable[..., object]) -> Iterator[None]:
+def wrapping(owner: types.ModuleType | type, name: str, wrapper: Callable[..., object]) -> Iterator[None]:
     """Pass the function's calls in this block to `wrapper`, with the function as the first argument."""
-    stand_in = _StandIn(module, name, wrapper)
-    setattr(module, name, stand_in)
+    stand_in = _StandIn(owner, name, wrapper)
+    setattr(owner, name, stand_in)
     try:
         yield
     finally:
         stand_in.wrapper = None
-        if getattr(module, name) is stand_in:
-            setattr(module, name, stand_in.original)
+        if getattr(owner, name) is stand_in:
+            setattr(owner, name, stand_in.original)
