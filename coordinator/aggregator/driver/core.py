@@ -265,11 +265,20 @@ class Driver:
     def has_open_message(self, node: int) -> bool:
         return self._machine.has_open_message(node)
 
-    def on_transfer(self, node: int, wire_id: str, transfer: events.Transfer, upload_seconds: float) -> None:
+    def on_transfer(
+        self,
+        node: int,
+        wire_id: str,
+        transfer: events.Transfer,
+        upload_seconds: float,
+        download_seconds: float,
+    ) -> None:
         """Note how far a transfer is. That happens often, so the machine gets it with its next event."""
         if transfer.direction is training.Direction.DOWNLOAD or self.awaits(wire_id, node):
             message_id = self._links.ledger.message_of(wire_id, node)
-            event = events.TransferAdvanced(message_id, node, transfer, self.clock.now(), upload_seconds)
+            event = events.TransferAdvanced(
+                message_id, node, transfer, self.clock.now(), upload_seconds, download_seconds
+            )
             self._transfer_events[node, message_id, transfer.direction] = event
 
     def on_reply_header(self, node: int, header: pb.MessageHeader) -> None:

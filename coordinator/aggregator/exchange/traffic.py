@@ -112,7 +112,8 @@ class Traffic:
         if transfer is None:
             return
         upload_seconds = rates.wire_seconds(transfer.total_bytes, self._limit.upload)
-        self._driver.on_transfer(self._node, message_id, transfer, upload_seconds)
+        download_seconds = rates.wire_seconds(transfer.total_bytes, self._limit.download)
+        self._driver.on_transfer(self._node, message_id, transfer, upload_seconds, download_seconds)
         if transfer.is_complete:
             self._update_status()
         elif self._timer is None:

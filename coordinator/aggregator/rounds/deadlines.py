@@ -8,6 +8,8 @@ from coordinator.aggregator.rounds import events, records, sentences
 from federation.api import gate_terms, training
 from federation.api import sentences as words
 
+_PACED_SHARE = 0.75
+"""A download that reaches this share of its limit is slowed by that limit, and not by the link."""
 _RESERVE = 1.1
 """Speeds vary, so a suggested deadline is this much longer than the estimate."""
 
@@ -62,6 +64,15 @@ def why_missed(message: records.MessageRecord, now: float) -> str:
     return why
 
 
+def _estimate_upload_seconds(progress: events.TransferAdvanced) -> float:
+    """Return how long an update of this download's size takes to upload; 0 if that is unknown."""
+    measured_seconds = progress.transfer.total_bytes / progress.transfer.bytes_per_second
+    if progress.download_seconds >= _PACED_SHARE * measured_seconds:
+        # The owner's limit has set the download's speed, which therefore says nothing about the upload.
+        return progress.upload_seconds
+    return max(measured_seconds, progress.upload_seconds)
+
+
 def _describe_delay(message: records.MessageRecord, now: float) -> str:
     batch, progress = message.batch, message.progress
     is_timeout = batch.timeout_seconds is not None and now >= batch.opened_at + batch.timeout_seconds
@@ -84,8 +95,11 @@ def _describe_delay(message: records.MessageRecord, now: float) -> str:
     if progress.at + transfer.seconds_left < now or not (is_upload or counts_download):
         return f"{why}, and nothing in the last {now - progress.at:.0f} s"
     needed_seconds = spent_seconds + transfer.seconds_left
-    if not is_upload and batch.kind is events.Kind.TRAIN:  # the update is as large as the model
-        needed_seconds += max(transfer.total_bytes / transfer.bytes_per_second, progress.upload_seconds)
-    setting = "a timeout in the app" if is_timeout else "deadlineSeconds"
     addition = "" if is_upload else " plus the app's time"
+    if not is_upload and batch.kind is events.Kind.TRAIN:  # the update is as large as the model
+        if upload_seconds := _estimate_upload_seconds(progress):
+            needed_seconds += upload_seconds
+        else:
+            addition = " plus the time for the app and the upload"
+    setting = "a timeout in the app" if is_timeout else "deadlineSeconds"
     return f"{why}; {setting} of {math.ceil(needed_seconds * _RESERVE)}{addition} would have sufficed"

@@ -283,6 +283,7 @@ class TransferAdvanced:
     """More of a message, or of its reply, had arrived at the time `at`. It does not move the clock.
 
     upload_seconds: how long the same number of bytes takes under the edge's upload limit; 0 without one.
+    download_seconds: the same for its download limit.
     """
 
     message_id: str
@@ -290,6 +291,7 @@ class TransferAdvanced:
     transfer: Transfer
     at: float
     upload_seconds: float = 0.0
+    download_seconds: float = 0.0
 
 
 # -- Time, rules and stop -----------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from coordinator.aggregator.rounds import events, instructions
 from federation.api import training
 from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.bandwidth import rates
 from tests.fakes.round_machines import RULES, machine_of, only, push, reply
 
 DOWN, UP = training.Direction.DOWNLOAD, training.Direction.UPLOAD
@@ -163,3 +164,23 @@ def test_the_message_names_the_limit_that_was_missed(rules, options, facts, end,
         machine.handle(events.TimePassed(fact.at), fact)
     (report,) = only(machine.handle(events.TimePassed(end)), instructions.ReportCluster)
     assert report.message.endswith(f"{why}; it is not waited for")
+
+
+@pytest.mark.parametrize(
+    ("upload_limit", "reached_share", "advice"),
+    [
+        (0, 1.0, "193 plus the time for the app and the upload"),  # SizeWarning advises 192
+        (4 * MB, 1.0, "241 plus the app's time"),  # SizeWarning advises 240
+        (0, 0.5, "768 plus the app's time"),  # the link is slow, probably in both directions
+    ],
+)
+def test_a_download_limit_is_not_assumed_for_the_upload(upload_limit, reached_share, advice):
+    model_bytes = 20 * MB
+    download_seconds, upload_seconds = (rates.wire_seconds(model_bytes, rate) for rate in (MB, upload_limit))
+    speed = round(reached_share * model_bytes / download_seconds)
+    transfer = events.Transfer(DOWN, 99 * speed, model_bytes, speed)
+    machine = machine_of(2, SENT)
+    machine.handle(push("r", ("a", 1), ("b", 2), now=0), reply("a", 1))
+    machine.handle(events.TransferAdvanced("b", 2, transfer, 99, upload_seconds, download_seconds))
+    (report,) = only(machine.handle(events.TimePassed(100)), instructions.ReportCluster)
+    assert f"deadlineSeconds of {advice} would have sufficed" in report.message
