@@ -196,7 +196,10 @@ def test_each_argument_of_a_join_reaches_the_edge(control_plane, request_api, ca
     with pytest.raises(hanse.Refused, match="replace-hub"):
         join("b")
     with pytest.raises(hanse.Failed, match="not connected"):
-        join("b", replace_hub=True)
+        join("b", replace_hub=True, upload_limit="1Mbit", download_limit="2Mbit", client_state="pod")
+    limits = request_api("get", "ConfigMap", "hanse-bandwidth", "python-options")["data"]
+    assert limits == {"upload": "1Mbit", "download": "2Mbit"}
+    assert '"client_state": "pod"' in str(request_api("list", "ConfigMap", "python-options").items)
 
     edge.halt()
     assert request_api("list", "EdgePolicy", "python-options").items
