@@ -166,6 +166,7 @@ def serve(password: str = "") -> Iterator[Server]:
 
     class Handler(BaseHTTPRequestHandler):
         protocol_version = "HTTP/1.1"
+        disable_nagle_algorithm = True  # otherwise each body waits 40 ms for the ACK of its headers
 
         def do_GET(self) -> None:
             length = int(self.headers.get("Content-Length") or 0)

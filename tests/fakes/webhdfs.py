@@ -63,6 +63,7 @@ class _Handler(http.server.BaseHTTPRequestHandler):
     directory: pathlib.Path
     is_away: Callable[[pathlib.Path], bool]
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True  # otherwise each body waits 40 ms for the ACK of its headers
 
     def do_GET(self) -> None:
         query, path = self._parse_request()

@@ -236,7 +236,7 @@ def test_credentials_come_from_the_secret_alone(server: s3.Server, monkeypatch: 
         monkeypatch.setenv(name, value)
     model_store.check(f"s3://{s3.BUCKET}/alone", model_store.Key(server.secret()))
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), Closed) as listening:
-        threading.Thread(target=listening.serve_forever, daemon=True).start()
+        threading.Thread(target=listening.serve_forever, args=(0.01,), daemon=True).start()
         message = refusal("s3://private/models", {}, f"http://127.0.0.1:{listening.server_port}")
         listening.shutdown()
     assert "denies access to bucket private" in message

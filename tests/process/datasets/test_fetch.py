@@ -282,7 +282,7 @@ def test_a_storage_behind_an_http_proxy(
     fill(server, "proxied", {"a.csv": ROWS["a.csv"]})
     Proxy.storage = server.url
     proxy = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Proxy)
-    threading.Thread(target=proxy.serve_forever).start()
+    threading.Thread(target=proxy.serve_forever, args=(0.01,)).start()
     try:
         pod = Pod(tmp_path, {**server.secret(), "username": b"me", "password": b"p@ss"})
         address = f"127.0.0.1:{proxy.server_port}"
@@ -338,7 +338,7 @@ class OpenBucket(http.server.BaseHTTPRequestHandler):
 def test_an_open_bucket_needs_no_secret(tmp_path: Path) -> None:
     """No key is shown; where one is needed, the sentence says where to put it."""
     with http.server.ThreadingHTTPServer(("127.0.0.1", 0), OpenBucket) as listening:
-        threading.Thread(target=listening.serve_forever, daemon=True).start()
+        threading.Thread(target=listening.serve_forever, args=(0.01,), daemon=True).start()
         endpoint = f"http://127.0.0.1:{listening.server_port}"
         pod = Pod(tmp_path, None)
         message = pod.refusal("s3://private/heart", endpoint)
