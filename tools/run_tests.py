@@ -32,8 +32,8 @@ LANES = ("test", "test-slow", "test-conformance", "test-machine", "test-kubernet
 TEST, SLOW, CONFORMANCE, MACHINE, KUBERNETES = LANES
 RELEASE = "release-check"
 SHOW_SECONDS = 1.0
-ALWAYS = ("--durations=10", "--durations-min=10", "--maxfail=10")
-"""Each part names the tests that took longest. A fault that makes many tests wait for ever ends it soon."""
+ALWAYS = ("-p", "tools.lane_times", "--durations=10", "--durations-min=10", "--maxfail=10")
+"""Each part shows where its time went. A fault that makes many tests wait for ever ends it soon."""
 CLUSTER_TIMEOUT = ("--timeout=3600",)
 """The first test on clusters also waits for images and for the clusters, and some kill a dozen programs."""
 HANGS = ("-o", "faulthandler_timeout=1600", "-o", "faulthandler_exit_on_timeout=true")
