@@ -10,6 +10,7 @@ import gc
 import importlib
 import json
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -49,7 +50,7 @@ def runner() -> Iterator[Callable[..., dict]]:
     and `curves` each of its answers about survival.
     """
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
-    with subprocess.Popen([python(), "-P", "-B", __file__], env=os.environ | ONE_THREAD, **pipes) as process:
+    with subprocess.Popen([python(), "-P", __file__], env=os.environ | ONE_THREAD, **pipes) as process:
 
         def study(tables: dict[str, str], node_config: dict | None = None, **config: str) -> dict:
             print(json.dumps([tables, node_config or {}, config]), file=process.stdin, flush=True)
@@ -124,10 +125,11 @@ def _read(path: Path) -> str:
 def main() -> None:
     from federation.flower import host
 
-    sys.path.insert(0, str(APP))
-    importlib.import_module("study.figures").PRINT_DPI = 50  # the document's pictures are only counted
     output, sys.stdout = sys.stdout, sys.stderr
     with tempfile.TemporaryDirectory() as place:
+        # Importing a copy keeps bytecode out of the template. `-B` would compile pandas at each start.
+        sys.path.insert(0, str(shutil.copytree(APP, Path(place, "app"))))
+        importlib.import_module("study.figures").PRINT_DPI = 50  # the document's pictures are only counted
         host.prepare_process(1, host.SERVER_NODE_ID, home=Path(place))
         for line in sys.stdin:
             os.chdir(tempfile.mkdtemp(dir=place))
