@@ -95,7 +95,8 @@ def _probe(state_directory: pathlib.Path) -> None:
     """Write a file to the disk and remove it. Raises: OSError."""
     path = state_directory / "disk-probe"
     try:
-        path.write_bytes(os.urandom(PROBE_BYTES))  # zeros need no space on a disk that compresses
+        with path.open("wb") as file:
+            file.write(os.urandom(PROBE_BYTES))  # zeros need no space on a disk that compresses
         durable.sync(path)
     finally:
         path.unlink(missing_ok=True)
