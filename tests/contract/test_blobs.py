@@ -13,7 +13,7 @@ import pytest
 from federation.models import model_store
 from tests.fakes import s3, webhdfs
 
-KINDS = ["files", "webhdfs", pytest.param("s3", marks=pytest.mark.process)]
+KINDS = ["files", "webhdfs", pytest.param("s3", marks=[pytest.mark.process, pytest.mark.slow])]
 
 
 @dataclasses.dataclass

@@ -157,6 +157,7 @@ async def test_no_event_changes_the_model_or_lifts_a_protection(
     assert not list(north.state.rglob("kept-reply-*"))
 
 
+@pytest.mark.slow
 async def test_a_masked_round_is_repeated_until_its_sum_is_unmasked(tmp_path: Path) -> None:
     protection = dataclasses.replace(MASKED, edges=4)
     async with actors.run_federation(tmp_path, protection) as (team, _, owners):
@@ -186,6 +187,7 @@ async def test_a_masked_round_is_repeated_until_its_sum_is_unmasked(tmp_path: Pa
     assert "retry" not in team.conditions["Failed"]
 
 
+@pytest.mark.slow
 async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no_round(
     tmp_path: Path,
 ) -> None:

@@ -164,6 +164,7 @@ CLAUSES = {
 """Each clause with its text in the rule, what replaces that text, a bound, and the invariant that fails."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clause", CLAUSES)
 def test_the_search_fails_without_each_clause(clause: str, monkeypatch: pytest.MonkeyPatch) -> None:
     text, replacement, bound, invariant = CLAUSES[clause]
@@ -177,6 +178,7 @@ def test_the_search_fails_without_each_clause(clause: str, monkeypatch: pytest.M
     assert raised.value.invariant == invariant, raised.value
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("bound", dict.fromkeys(bound for _, _, bound, _ in CLAUSES.values()), ids=str)
 def test_the_whole_rule_passes_where_one_without_a_clause_fails(bound: Bound) -> None:
     assert ballot_search.Search(bound).run() > 1

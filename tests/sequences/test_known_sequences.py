@@ -60,6 +60,7 @@ def test_a_restored_training_accepts_its_old_clients(story: Story, how: str, sus
     story.completes_after_the_advised_steps()
 
 
+@pytest.mark.slow
 def test_a_training_that_is_hours_old_survives_a_disaster(story: Story) -> None:
     story.train()
     story.step(story.world.edit(FIRST, {"round": {"deadlineSeconds": 86_400}}), 15)
@@ -297,6 +298,7 @@ def test_a_training_that_an_older_export_starts_again_stores_another_version(sto
     assert story.training.model.uri == f"{first_model.uri}-2"
 
 
+@pytest.mark.slow
 def test_a_restored_service_keeps_the_model_that_its_rollout_chose(story: Story) -> None:
     story.train(seconds=100)
     story.step(story.world.serve(FIRST), 10)

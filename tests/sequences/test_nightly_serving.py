@@ -280,6 +280,7 @@ def count_requests(cluster: serving.Cluster) -> collections.Counter:
     return counts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_stuck", [False, True])
 def test_an_unchanged_server_costs_few_requests_and_a_lost_pod_is_seen_at_once(
     federation: Federation, is_stuck: bool
@@ -320,6 +321,7 @@ KEEP_ROUNDS = 3
 BAD_SCORE, FLOOR_SCORE, DAILY_DECAY = 0.3, 0.6, 0.9
 
 
+@pytest.mark.slow
 @pytest.mark.promise("A service follows nightly retraining through drift and faults, in bounded storage")
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("nights", [30, pytest.param(365, marks=pytest.mark.full)])

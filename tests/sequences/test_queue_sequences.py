@@ -47,6 +47,7 @@ def test_trainings_above_their_quota_keep_nobody_from_an_edge(story: Story, team
     assert story.shown(TEAM, "one") == story.shown(TEAM, "two") == COMPLETED
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("restarts", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_training_on_a_full_claim_lends_its_slots_and_loses_nothing(story: Story, restarts: bool) -> None:
     story.begin(edge_count=2, slots=1)
@@ -91,6 +92,7 @@ def test_a_training_whose_pvc_fills_gives_its_slot_to_one_that_waits_already(sto
     assert story.shown(TEAM, "first") == COMPLETED
 
 
+@pytest.mark.slow
 def test_an_app_that_needs_a_full_edge_waits_beyond_its_deadline(story: Story) -> None:
     story.begin(edge_count=2, slots=1)
     story.world.edges["kiel"].fault = "hangs"

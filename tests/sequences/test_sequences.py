@@ -10,6 +10,7 @@ from tests.sequences.run_length import SEQUENCES, STEPS
 _only_errors_are_logged = run_length._only_errors_are_logged
 
 
+@pytest.mark.slow
 @pytest.mark.promise("A training's status is true, and nothing is lost, whatever happens to it over time")
 @pytest.mark.timeout(600 + 5 * SEQUENCES)
 def test_the_laws_hold_for_drawn_sequences() -> None:

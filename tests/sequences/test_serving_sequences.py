@@ -173,6 +173,7 @@ class Service(stateful.RuleBasedStateMachine):
         self.world.prune()
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(600 + 5 * run_length.SEQUENCES)
 def test_the_invariants_of_serving_hold_for_randomized_sequences() -> None:
     settings = hypothesis.settings(
@@ -293,6 +294,7 @@ def test_a_failed_comparison_is_no_pass_and_the_advised_step_works(service: Serv
         assert service.world.answering["basel"] == "2"
 
 
+@pytest.mark.slow
 def test_an_offline_edge_holds_up_no_version_until_it_rejects_it(service: Service) -> None:
     service.begin(hub_has_metrics=False)
     service.join("kiel", 20)
@@ -386,6 +388,7 @@ def test_pods_without_tls_stop_at_once_when_a_service_gets_tls(service: Service)
     assert [spec["strategy"]["rollingUpdate"]["maxUnavailable"] for spec in (before, after)] == [0, "100%"]
 
 
+@pytest.mark.slow
 def test_an_edge_that_was_expelled_offline_stays_in_the_status_until_it_is_deleted(service: Service) -> None:
     def step(operation) -> dict[str, dict]:
         service.runner.run(operation)

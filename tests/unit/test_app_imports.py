@@ -54,6 +54,7 @@ def module_of(name: str) -> str:
     return name
 
 
+@pytest.mark.slow
 @pytest.mark.promise("The apps of each release find all that they import from an edge's installation")
 @pytest.mark.parametrize("commit", [*earlier_releases.ALL, None])
 def test_each_name_that_an_app_uses_is_there_and_documented(commit: str | None, tmp_path: Path) -> None:

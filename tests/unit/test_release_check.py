@@ -83,6 +83,7 @@ def clone(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Clone:
     return Clone(tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "repeated"),
     [
@@ -106,6 +107,7 @@ def test_a_second_call_repeats_only_what_has_not_passed(
     assert clone.check() == (True, set())
 
 
+@pytest.mark.slow
 def test_results_hold_only_for_their_commit_and_their_files(clone: Clone) -> None:
     with_files = {"dist", "first", "second"}
     assert clone.check() == (True, {"ci", *with_files})
@@ -117,6 +119,7 @@ def test_results_hold_only_for_their_commit_and_their_files(clone: Clone) -> Non
     assert clone.check() == (True, {"ci", *with_files})
 
 
+@pytest.mark.slow
 def test_the_modes_need_no_files_of_a_release(clone: Clone, monkeypatch: pytest.MonkeyPatch) -> None:
     clone.tests = {"local": TEST_IDS[:1], "modes": TEST_IDS[1:]}
     monkeypatch.setenv("FAULT", "dist")

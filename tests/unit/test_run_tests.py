@@ -161,6 +161,7 @@ def test_every_directory_with_tests_is_in_each_plan() -> None:
     assert {f"tests/{place}" for place in places - {"cluster"}} <= named
 
 
+@pytest.mark.slow
 def test_a_part_keeps_the_files_with_its_tests_and_hides_no_broken_file(tmp_path: Path, monkeypatch) -> None:
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setattr(tool, "ROOT", tmp_path)
@@ -174,6 +175,7 @@ def test_a_part_keeps_the_files_with_its_tests_and_hides_no_broken_file(tmp_path
     assert tool.narrow_to_files(part) == part
 
 
+@pytest.mark.slow
 def test_the_parts_on_clusters_are_shown_afterwards(capfdbinary: pytest.CaptureFixture[bytes]) -> None:
     """All of it, in its order, and one part that fails hides nothing of the others."""
     parts = [tool.Part("a wrong option", ("--no-such-option",)), tool.Part("a version", ("--version",))]

@@ -122,6 +122,7 @@ async def test_a_policy_that_has_just_changed_holds(edge: RunningAgent) -> None:
         assert hanse_pb2.AssignmentState.Name(first.state) == "ASSIGNMENT_STATE_REFUSED"
 
 
+@pytest.mark.slow
 async def test_an_edge_offers_no_more_data_sets_than_a_hub_lists(edge: RunningAgent) -> None:
     """The first ones by name."""
     template = (
@@ -135,6 +136,7 @@ async def test_an_edge_offers_no_more_data_sets_than_a_hub_lists(edge: RunningAg
         assert names == ["heart-disease", *(f"more-{number}" for number in range(100, 355))]
 
 
+@pytest.mark.slow
 async def test_an_edge_with_long_labels_offers_what_a_hub_can_list(edge: RunningAgent) -> None:
     """A message that no hub takes would end each session."""
     labels = json.dumps({f"{number:02}{'x' * 200}.org/k": "v" * 63 for number in range(64)})

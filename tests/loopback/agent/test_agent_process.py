@@ -100,6 +100,7 @@ async def test_no_client_outlives_its_agent(hub, tmp_path: pathlib.Path, how: st
             await agent.wait()
 
 
+@pytest.mark.slow
 @pytest.mark.process
 async def test_the_agents_packages_hide_none_of_an_app(hub, tmp_path: pathlib.Path) -> None:
     """`import datasets` must not find `edge_agent/agent/datasets`."""

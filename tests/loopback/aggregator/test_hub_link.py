@@ -142,6 +142,7 @@ async def test_a_denial_that_no_retry_heals_ends_the_run(scene: Scene) -> None:
     assert caught.value.reason is denials.Reason.NOT_AUTHORISED
 
 
+@pytest.mark.slow
 async def test_a_long_training_of_many_clusters_tells_its_end(scene: Scene) -> None:
     """20,000 rounds, a thousand long tracebacks and an exception of 10 MB fit into messages of gRPC."""
     for number in range(1, 20_001):

@@ -104,6 +104,7 @@ def test_rounds_of_a_strategy_have_the_values_of_each_cluster(
             assert reply.bytes_sent > 0 and reply.bytes_received > 0
 
 
+@pytest.mark.slow
 def test_lists_and_many_metrics_are_recorded(run: strategy_runs.StrategyRun, history: History) -> None:
     by_class = {f"iou-{index}": 0.5 for index in range(150)}
     common: dict[str, Any] = {"num-examples": 5, "pixels": [0] * 20_001, **by_class}
@@ -250,6 +251,7 @@ def test_a_cluster_that_is_not_waited_for_is_named_with_the_reason(tmp_path: Any
     assert record.phases["Train"].clusters["zurich"].outcome == "Reported"
 
 
+@pytest.mark.slow
 def test_a_hub_gets_what_it_lacks(tmp_path: Any) -> None:
     """It names its last round. If it has another history, it gets the whole one."""
     recorder = recorders.Recorder()

@@ -88,6 +88,7 @@ def test_only_updates_are_rounded_and_auto_shrinks_them_on_a_slow_line(federatio
     assert np.array_equal(one_round(federation, model, kind="evaluate")["zurich"], tuned(model))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("way", ["upward", "downward"])
 def test_the_next_aggregator_continues_a_difference(federation, proxy, pool, way):
     connect(federation, proxy)
@@ -110,6 +111,7 @@ def test_the_next_aggregator_continues_a_difference(federation, proxy, pool, way
     assert proxy.carried[way] - before < {"upward": 6 * MB, "downward": 15 * MB}[way]
 
 
+@pytest.mark.slow
 def test_the_next_client_continues_a_saved_reply(federation, proxy, pool, tmp_path, monkeypatch):
     monkeypatch.setattr(saved_state, "WORTH_SAVING_SECONDS", 0.0)
     client = connect(federation, proxy, keep=(state := saved_state.SavedState(tmp_path / "kept", bytes(32))))
@@ -140,6 +142,7 @@ def first_reply_counts(late_replies):
     }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("federation", "finishes"),
     [(first_reply_counts(rule), rule == "NextRound") for rule in training.LateReplies],
@@ -175,6 +178,7 @@ def test_a_slow_cluster_finishes_its_download_or_gets_no_more_of_it(federation, 
     assert (proxy.carried["downward"] > model.nbytes) == finishes
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("federation", "has_a_part", "finishes"),
     [

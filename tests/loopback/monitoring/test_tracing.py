@@ -80,6 +80,7 @@ def test_a_collector_that_is_down_changes_no_model(protocol: str, monkeypatch: p
     assert random.getstate() == before
 
 
+@pytest.mark.slow
 def test_without_an_endpoint_nothing_is_imported() -> None:
     """The packages are an optional extra."""
     assert not trace_ids.are_written({})

@@ -132,6 +132,7 @@ async def test_a_reply_asks_for_no_turn_while_it_waits_for_its_tick(tmp_path: pa
             assert booked["download"] > MODEL_BYTES and booked["upload"] < MODEL_BYTES / 20
 
 
+@pytest.mark.slow
 def test_packages_take_turns_and_a_throttled_chunk_is_no_stall(
     app: delivery.App, federation: exchange.Federation, monkeypatch: pytest.MonkeyPatch
 ) -> None:

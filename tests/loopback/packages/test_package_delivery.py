@@ -136,6 +136,7 @@ def receive(store: Path, blobs: Sequence[locks.Blob], data: bytes) -> list[dict[
     return [json.loads(line) for line in done.stdout.splitlines()]
 
 
+@pytest.mark.slow
 def test_an_upload_continues_where_it_broke_off_and_replaces_a_damaged_blob(app: App) -> None:
     app.hub.path(app.table).write_bytes(b"damaged")
     offsets, broken = receive(app.hub.directory, app.lock.blobs, TABLE[:3000])
@@ -230,6 +231,7 @@ def test_a_mirror_gives_the_wheels_and_the_hub_only_what_the_owner_allows(
     assert (built / "files" / "table.bin").read_bytes() == TABLE
 
 
+@pytest.mark.slow
 async def test_an_edge_behind_a_proxy_with_a_login_gets_its_packages(
     app: App, federation: fakes.Federation
 ) -> None:

@@ -486,6 +486,7 @@ async def test_a_reply_may_begin_while_its_withdrawn_message_is_removed(
             has_begun.set()
 
 
+@pytest.mark.slow
 async def test_a_large_model_is_filtered_in_little_memory(tmp_path: pathlib.Path) -> None:
     sent = message("m1", {"weights": np.zeros(16 * 1024**2, "f4")})
     answer = reply("m1", records({"weights": np.ones(16 * 1024**2, "f4")}))

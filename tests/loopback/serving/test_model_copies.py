@@ -154,6 +154,7 @@ def test_a_source_that_cannot_read_its_claim_ends_with_the_cause(
     assert "cannot be read from their PVC" in sender.failure
 
 
+@pytest.mark.slow
 def test_a_pod_whose_source_never_answers_ends_with_the_cause(claim: Path) -> None:
     program = "from federation.serving import copying; copying.WAIT_SECONDS = 0; exit(copying.main())"
     last_words = claim.with_name("last-words")

@@ -527,7 +527,9 @@ def test_the_program_with_tls_refuses_a_client_without_a_certificate(tmp_path: P
             process.terminate()
 
 
-@pytest.mark.parametrize("approved", ["sha256:" + "0" * 64, "installed"])
+@pytest.mark.parametrize(
+    "approved", ["sha256:" + "0" * 64, pytest.param("installed", marks=pytest.mark.slow)]
+)
 def test_a_server_refuses_another_app_than_the_owner_has_allowed(tmp_path: Path, approved: str) -> None:
     """The model's files and its card agree with each other, as they would after an app has replaced both."""
     command = [sys.executable, "-m", "federation.serving", "--listen", "127.0.0.1:0", "--drain-seconds", "0"]

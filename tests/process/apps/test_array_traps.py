@@ -50,6 +50,7 @@ def main(grid, context):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.parametrize("follows_advice", [False, pytest.param(True, marks=pytest.mark.full)])
 def test_a_negative_variance_is_named_in_place_of_the_learning_rate(

@@ -134,6 +134,7 @@ def test_new_says_whether_the_app_reads_its_part_and_warns_of_a_download(tmp_pat
     assert "does not read it yet" in output and "no edge can download that" in output
 
 
+@pytest.mark.slow
 def test_new_parts_are_shuffled_and_a_stored_recipe_keeps_its_order(tmp_path) -> None:
     project = create_project(tmp_path, APP, rows=200_000)
 

@@ -24,7 +24,7 @@ from edge_agent.fetch import storage
 from tests.fakes import s3
 from tests.process import running
 
-pytestmark = [pytest.mark.process]
+pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 ROOT = Path(__file__).resolve().parents[3]
 URL = f"s3://{s3.BUCKET}"

@@ -73,6 +73,7 @@ def test_actionlint_accepts_the_workflows() -> None:
     assert run("actionlint", *WORKFLOW.parent.glob("*.yaml")) == ""
 
 
+@pytest.mark.slow
 def test_the_notes_are_this_versions_section_of_the_changelog(tmp_path: Path) -> None:
     make("dist-notes", tmp_path, f"--git-tag=v{VERSION}")
     notes = (tmp_path / "notes.md").read_text()
@@ -95,6 +96,7 @@ def test_a_mistake_is_named(tmp_path: Path, arguments: str, message: str) -> Non
         releasing.main([*arguments.split(), f"--directory={tmp_path}"])
 
 
+@pytest.mark.slow
 def test_install_files_are_complete_and_name_the_releases_images(tmp_path: Path) -> None:
     make("dist-manifests", tmp_path, registry="own.example/Team/")
     for side, targets in (("hub", ["coordinator"]), ("edge", ["edge-agent", "client"])):

@@ -19,6 +19,7 @@ assert all(os.path.exists(relay.path) for relay in relays)
 """
 
 
+@pytest.mark.slow
 def test_the_next_relay_removes_the_directory_of_a_killed_one() -> None:
     with tempfile.TemporaryDirectory() as directory:  # tmp_path is too long for a socket
         environment = os.environ | {"TMPDIR": directory}

@@ -70,6 +70,7 @@ def test_a_second_simulation_has_the_same_server_and_nothing_of_the_first_app(
     assert [entry for entry in kernel.left_behind() if not entry.startswith("results ")] == []
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not hasattr(os, "pidfd_open"), reason="this build of Python has no fork server")
 def test_a_killed_command_leaves_no_server(tmp_path: Path, start: Starter) -> None:
     program = "from hanse.simulation.local import fork_servers; import signal; fork_servers.begin()"

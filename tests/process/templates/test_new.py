@@ -60,6 +60,7 @@ def test_the_new_federation_trains(tmp_path: Path) -> None:
     assert float(answer.stdout) > 0, answer.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.process
 def test_an_own_app_trains_without_a_manifest_to_write(tmp_path: Path) -> None:
     """Each edge has its own part of the data. The new directory may be within the app's."""
@@ -108,6 +109,7 @@ def test_a_name_stays_text(tmp_path: Path, name: str, options: tuple[str, ...]) 
     assert scenario.read(tmp_path / name).training.name == name
 
 
+@pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.parametrize("arguments", [("studies/prices",), (".", *OWN_APP)], ids=["new", "empty"])
 def test_a_full_disk_leaves_nothing_behind(tmp_path: Path, arguments: tuple[str, ...]) -> None:

@@ -140,6 +140,7 @@ async def test_a_change_needs_the_users_confirmation(hub: api_server.ApiServer, 
         assert questions[0].startswith("Suspend cardiology/running?")
 
 
+@pytest.mark.slow
 async def test_an_assistant_starts_the_command(hub: api_server.ApiServer) -> None:
     """As a process, whose standard output has the protocol and nothing else."""
     words = ["-m", "hanse.cli.main", "mcp", "--kubeconfig", str(hub.kubeconfig)]

@@ -59,6 +59,7 @@ def test_gradients_alone_reach_the_same_optimum(app: Any, class_count: int, monk
     assert rounds > 10
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("decimals", "tolerance"), [(15, 1e-7), (7, 1e-6)], ids=["exact", "masks"])
 def test_gradients_alone_find_the_coefficients_of_rare_levels(
     app: Any, decimals: int, tolerance: float, monkeypatch

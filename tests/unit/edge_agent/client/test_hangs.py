@@ -37,6 +37,7 @@ def call(watchdog: hangs.Watchdog, message_type: str, hang_seconds: float = 1000
     return watchdog.around(app)(message, None)
 
 
+@pytest.mark.slow
 def test_a_client_that_hangs_says_where_and_its_next_first_call_has_no_limit(tmp_path: Path) -> None:
     ended = subprocess.run(
         [sys.executable, "-c", CLIENT, tmp_path], capture_output=True, text=True, check=False

@@ -48,6 +48,7 @@ os.kill(os.getpid(), signal.SIGTERM)
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("delay", "status"), [(0, 0), (0.2, 0), (0, 1)])
 def test_an_idle_client_exits_as_its_goodbye_says_whether_sigterm_comes_before_or_after_it(
     delay: float, status: int

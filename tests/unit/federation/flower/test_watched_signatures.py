@@ -34,6 +34,7 @@ METHODS = {
 NO_RULES = types.SimpleNamespace(first=lambda arrays: arrays, ends_before=lambda server_round: False)
 
 
+@pytest.mark.slow
 @hypothesis.settings(max_examples=300)
 @hypothesis.given(st.sampled_from(list(METHODS)), st.data())
 def test_a_method_with_any_signature_sees_no_wrapper(method: tuple[type, str], data: st.DataObject) -> None:

@@ -44,6 +44,7 @@ rounds = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(rounds)
 def test_a_record_is_the_same_after_writing_and_reading(record: history.Round) -> None:
     line = history.to_line(record)

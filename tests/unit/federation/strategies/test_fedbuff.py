@@ -133,6 +133,7 @@ def in_order(message_ids: list[str]) -> list[str]:
     return message_ids[:1]
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     st.integers(1, 5), st.integers(1, 6), st.integers(1, 6), st.integers(0, 10**6),

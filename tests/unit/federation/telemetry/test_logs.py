@@ -143,6 +143,7 @@ def test_payloads_are_written_as_their_size(lines: Lines) -> None:
     assert lines()[0]["payload"] == "[5 bytes]"
 
 
+@pytest.mark.slow
 @given(
     st.dictionaries(
         st.text(min_size=1).filter(lambda key: key not in {"event", "exc_info", "stack_info"}),

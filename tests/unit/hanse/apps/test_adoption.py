@@ -13,6 +13,7 @@ from tests.unit.hanse.apps.adopted_scripts import CLIENT, SERVER, create
 COMPONENTS = '[tool.flwr.app.components]\nclientapp = "a:client"\n'
 
 
+@pytest.mark.slow
 def test_arguments_and_variables_are_filled_by_their_names(tmp_path: Path) -> None:
     server = (
         "p.add_argument('-r', '--num_rounds', default=7)\np.add_argument('--sites', default=3)\n"

@@ -40,6 +40,7 @@ def test_pips_files_and_variables_take_precedence_as_in_pip(tmp_path: Path) -> N
     assert "UV_INDEX_STRATEGY" not in indexes.variables(inherited, {"index": [{"url": "https://ours"}]})
 
 
+@pytest.mark.slow
 def test_an_extra_index_of_pip_hides_no_newer_version(
     tmp_path: Path, index: package_index.Index, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -53,6 +54,7 @@ def test_an_extra_index_of_pip_hides_no_newer_version(
         }
 
 
+@pytest.mark.slow
 def test_a_companys_ca_in_pip_conf_serves_the_lock_and_the_download(
     tmp_path: Path, index: package_index.Index, monkeypatch: pytest.MonkeyPatch
 ) -> None:

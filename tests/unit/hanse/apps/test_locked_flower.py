@@ -16,6 +16,7 @@ from tests.unit.hanse.apps.locked_apps import IMAGES, write_app
 index, notes, session = locked_apps.index, locked_apps.notes, locked_apps.session
 
 
+@pytest.mark.slow
 def test_an_automatic_lock_keeps_hanses_flower_and_stays_valid(tmp_path, session) -> None:
     app = write_app(tmp_path, "flwr>=1.99", "curves")
     locking.ensure(session, app, IMAGES)

@@ -62,6 +62,7 @@ def test_the_command_writes_a_lock_that_names_no_index(tmp_path: Path, index: pa
     assert "have changed since it was locked" in hanse("--check").stderr
 
 
+@pytest.mark.slow
 def test_the_index_is_asked_only_about_an_added_package(
     tmp_path: Path, session: Session, index: package_index.Index
 ) -> None:
@@ -75,6 +76,7 @@ def test_the_index_is_asked_only_about_an_added_package(
     assert index.pages == {"plots"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "dependencies",
     [
@@ -99,6 +101,7 @@ def test_an_added_package_gives_the_lock_of_a_whole_resolution(
     assert locking.check(app) == locking.write(session, whole)
 
 
+@pytest.mark.slow
 def test_versions_stay_until_an_upgrade(tmp_path: Path, session: Session, index: package_index.Index) -> None:
     app = write_app(tmp_path, "curves")
     locking.write(session, app)
@@ -125,6 +128,7 @@ def test_uv_lock_the_images_and_flowers_ranges_choose_the_versions(
     assert locking.write(session, app).versions == {"click": "8.99", "curves": "1.0", "fsspec": of_image}
 
 
+@pytest.mark.slow
 def test_each_processor_has_its_wheels(
     tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
 ) -> None:
@@ -151,6 +155,7 @@ def test_a_wheel_beside_the_app_is_a_source(tmp_path: Path, session: Session) ->
         assert installed_in(directory) == {"ours": "1.0"}
 
 
+@pytest.mark.slow
 def test_a_source_package_is_built_and_another_machine_builds_the_same_wheel(
     tmp_path: Path,
     session: Session,
@@ -257,6 +262,7 @@ def test_the_digest_covers_a_declared_file_whatever_the_patterns_say(
     assert sorted(bundle.files(app)) == ["pylock.toml", "pyproject.toml", "study.py"]
 
 
+@pytest.mark.slow
 def test_apply_names_everything_that_is_missing_at_once(
     tmp_path: Path,
     session: Session,
@@ -315,6 +321,7 @@ def test_a_wheel_that_the_index_has_changed_is_refused(
     assert not list(cache.directory("blobs").iterdir())
 
 
+@pytest.mark.slow
 def test_another_python_gets_the_locked_versions(
     tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
 ) -> None:

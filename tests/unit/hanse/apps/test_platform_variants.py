@@ -26,6 +26,7 @@ def taken(lock: locks.Lock, python: str = "3.11", *, has_gpu: bool = False) -> s
     return {f"{package.name} {package.version}" for package in chosen.packages}
 
 
+@pytest.mark.slow
 @pytest.mark.promise("One lock serves edges with and without GPUs")
 def test_an_edge_without_a_gpu_takes_the_builds_for_cpus(
     tmp_path: Path, session: Session, index: package_index.Index
@@ -69,6 +70,7 @@ def test_exclude_newer_does_not_hide_the_builds_of_an_index_without_dates(
     assert wheel.version == "2.1+cpu"
 
 
+@pytest.mark.slow
 def test_a_library_for_gpus_stays_if_another_package_needs_it(
     tmp_path: Path, session: Session, index: package_index.Index
 ) -> None:
@@ -108,6 +110,7 @@ def test_a_lock_of_an_older_release_runs_on_a_later_python_if_its_wheels_do(
     assert taken(older, "3.13") == {"curves 1.0"}
 
 
+@pytest.mark.slow
 def test_a_lock_without_python_3_14_serves_the_others_until_it_is_written_again(
     tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
 ) -> None:
@@ -125,6 +128,7 @@ def test_a_lock_without_python_3_14_serves_the_others_until_it_is_written_again(
     assert taken(locking.write(session, app), "3.14") == {"fast 1.0"}
 
 
+@pytest.mark.slow
 def test_an_old_version_and_a_pre_release_are_named(
     tmp_path: Path, session: Session, notes: Notes, index: package_index.Index
 ) -> None:
@@ -143,6 +147,7 @@ def test_an_old_version_and_a_pre_release_are_named(
     assert locking.write(session, write_app(tmp_path, "options>0.2")).versions["options"] == "3.0"
 
 
+@pytest.mark.slow
 def test_only_the_ranges_of_an_apps_process_bind_it(
     tmp_path: Path, session: Session, index: package_index.Index
 ) -> None:

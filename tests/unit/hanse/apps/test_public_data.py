@@ -129,6 +129,7 @@ def test_a_declared_model_does_not_cut_a_simulation_off_from_an_undeclared_data_
         assert os.environ[environment.OFFLINE_VARIABLE] == "0"
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("index")
 def test_a_wrong_run_config_is_refused_before_any_package_is_locked(tmp_path: Path, session: Session) -> None:
     create(tmp_path, {"server.py": SERVER, "client.py": CLIENT, "requirements.txt": "curves"})

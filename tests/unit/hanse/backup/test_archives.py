@@ -42,6 +42,7 @@ def test_content_that_unpacks_to_more_than_an_export_can_is_refused() -> None:
         archives.unpack(gzip.compress(text, 9))
 
 
+@pytest.mark.slow
 def test_the_most_repetitive_export_opens() -> None:
     archive = ARCHIVE.model_copy(update={"settings": {"zeros": "0" * 2**24}})
     assert (

@@ -45,12 +45,14 @@ def test_the_list_of_commands_imports_none_of_them(arguments, variables):
     assert not modules & {f"hanse.cli.{entry.place.partition(':')[0]}" for entry in root.COMMANDS.values()}
 
 
+@pytest.mark.slow
 def test_the_list_of_trainings_imports_no_program_of_hub_or_edge(tmp_path):
     printed, modules = imported("trainings", "list", "--kubeconfig", str(tmp_path / "missing"))
     assert "no such file" in printed
     assert not modules & HEAVY
 
 
+@pytest.mark.slow
 def test_simulate_leaves_flower_to_the_fork_server():
     """The server can finish its own imports only after the command has read the manifests."""
     printed, modules = imported("simulate", "--help")
@@ -67,6 +69,7 @@ def test_the_fork_server_starts_before_the_commands_larger_imports():
     assert not modules_after("hanse.cli.main", fork_servers.__name__) & {"asyncio", "pydantic", "structlog"}
 
 
+@pytest.mark.slow
 def test_the_fork_server_imports_nothing_that_only_clusters_need():
     modules = modules_after(*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY)
     assert not modules & {"aiohttp", "kopf", "kubernetes"}

@@ -107,6 +107,7 @@ def report(directory: Path, phase: Phase) -> str:
     return " ".join(html.unescape(re.sub("<[^>]*>", " ", report_page.html(Matrix(run, Rivals())))).split())
 
 
+@pytest.mark.slow
 def test_the_report_has_the_same_figures_and_the_threshold(tmp_path: Path) -> None:
     page = report(
         tmp_path, Phase(clusters=MILLS, lists=SCORES, metrics={"auc": 0.9, app_metrics.THRESHOLD: 0.6})

@@ -50,6 +50,7 @@ def evaluate(accuracy: float, trial: int, *, older_gate: str = "", aggregate: fl
     return rounds[0].phases["Evaluate"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("accuracy", "most"), [(0.78, 0.98), (0.99, 1), (0.01, 1)])
 def test_the_interval_covers_the_true_value(accuracy: float, most: float) -> None:
     hits = 0

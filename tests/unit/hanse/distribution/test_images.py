@@ -340,6 +340,7 @@ def test_the_source_layer_has_hanse_and_nothing_of_a_checkout() -> None:
     assert not [name for name in sources if re.search(r"__pycache__|/\.|^tests|/binaries/|go\.sum", name)]
 
 
+@pytest.mark.slow
 def test_docker_gets_a_context_from_which_it_installs_the_same_files(tmp_path: Path) -> None:
     """The context has the layout of an installation. The Dockerfile's step runs in it."""
     context, packages = tmp_path / "context", tmp_path / "packages"

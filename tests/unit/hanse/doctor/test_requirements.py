@@ -1,10 +1,13 @@
 """Doctor knows what the release before this one needs."""
 
+import pytest
+
 from federation.system import version
 from hanse.doctor import common_checks, findings, requirements
 from tools import earlier_requirements
 
 
+@pytest.mark.slow
 def test_the_record_is_that_of_the_releases_in_git():
     assert earlier_requirements.RECORD.read_text() == earlier_requirements.text()
 

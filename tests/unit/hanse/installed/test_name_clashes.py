@@ -42,6 +42,7 @@ def test_the_command_names_the_file_without_a_traceback(tmp_path: Path) -> None:
     assert line.startswith(f"hanse: Python finds {tmp_path / 'federation.py'} instead of")
 
 
+@pytest.mark.slow
 def test_modules_with_the_names_of_hanses_directories_do_not_matter(tmp_path: Path) -> None:
     for name in ("crds", "manifests", "simulations"):
         (tmp_path / f"{name}.py").write_text("raise SystemExit('it ran')")

@@ -273,6 +273,7 @@ def test_up_makes_every_cluster_in_its_network_and_status_shows_them(world: Worl
     assert lab.kubeconfig("edge-2").stat().st_mode & 0o077 == 0
 
 
+@pytest.mark.slow
 @pytest.mark.process
 @pytest.mark.parametrize(("condition", "call"), [("slow", "waits"), ("unready", "docker exec")])
 def test_up_ends_at_sigterm_with_its_commands(
@@ -360,6 +361,7 @@ def test_what_kind_says_of_a_failure_is_kept(world: World, tmp_path: Path) -> No
     assert "trace" in (raised.value.logs / "kind.log").read_text()
 
 
+@pytest.mark.slow
 def test_a_simulation_keeps_the_logs_of_a_cluster_that_does_not_start(
     world: World, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -374,6 +376,7 @@ def test_a_simulation_keeps_the_logs_of_a_cluster_that_does_not_start(
     assert (world.clusters, world.networks) == ([], [])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("fault", "sentence"),
     [
@@ -550,6 +553,7 @@ def test_images_are_loaded_into_the_clusters_that_are_named(world: World, lab: K
     ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("lines", "expected"),
     [
@@ -599,6 +603,7 @@ def test_rootless_docker_and_podman_are_named(world: World, monkeypatch: pytest.
     assert "this machine has Podman" in missing()
 
 
+@pytest.mark.slow
 def test_docker_builds_the_images_on_ubuntu_and_its_packages_only_if_that_fails(
     world: World, tmp_path: Path
 ) -> None:

@@ -40,6 +40,7 @@ class SlowGreeter:
         return asyncio.get_running_loop().time() - began
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "seconds_each"), [pytest.param(3000, 0.008, marks=pytest.mark.full), (600, 0.1)]
 )

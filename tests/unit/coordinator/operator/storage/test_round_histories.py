@@ -71,6 +71,7 @@ async def test_long_lists_leave_room_for_later_rounds(
     assert "see rounds.jsonl beside the model" in last.left_out
 
 
+@pytest.mark.slow
 async def test_users_read_all_rounds_from_small_parts(api: client.Client) -> None:
     """Each part belongs to the training, and another hub continues after the last one."""
     place = await uid_of(api)

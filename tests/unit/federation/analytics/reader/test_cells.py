@@ -19,6 +19,7 @@ def neighbours(draw: st.DrawFn) -> list[float]:
     return [start + steps * math.ulp(start) for steps in draw(st.lists(st.integers(-60, 60)))] + [start]
 
 
+@pytest.mark.slow
 @pytest.mark.filterwarnings("error")
 @hypothesis.settings(max_examples=300)
 @hypothesis.example([[-1.7e308, 1.7e308]], [])

@@ -53,6 +53,7 @@ def outcome(read, path: Path) -> object:
         return "refused"
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(
     TABLES,

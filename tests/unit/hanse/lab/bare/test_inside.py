@@ -48,6 +48,7 @@ def test_an_address_is_a_pods_own_while_it_lives(
     assert keeper.address_of({"spec": spec, "status": status}) == want
 
 
+@pytest.mark.slow
 def test_a_program_is_started_again_and_one_that_is_done_is_not(tmp_path: Path) -> None:
     """The first process runs the plan: signs are waited for, what ends is started again."""
     plan = {

@@ -110,6 +110,7 @@ def test_a_server_without_its_socket_is_replaced() -> None:
     assert used_once(ONE_THREAD).exists()
 
 
+@pytest.mark.slow
 def test_the_first_step_does_not_import_numpy() -> None:
     """It would start a thread for each core in every client."""
     program = f"import sys, {', '.join(fork_servers.BEFORE_NUMPY)}; sys.exit('numpy' in sys.modules)"
