@@ -9,7 +9,7 @@ from flwr.app import Array, Message
 
 from federation.flower import arrays as flower_arrays
 from federation.flower import messages as flower_messages
-from federation.system import allocator, failpoints
+from federation.system import allocator, failpoints, large_bytes
 from federation.wire import (
     codec,
     delta_encoding,
@@ -40,7 +40,7 @@ class Downloads:
     ) -> None:
         self._on_message, self._confirm, self._share, self._clock = on_message, confirm, share, clock
         # All three are by digest: incomplete arrays, complete ones, and those of the last message.
-        self._parts: dict[bytes, list[memoryview]] = {}
+        self._incomplete: dict[bytes, large_bytes.Builder] = {}
         self._received: dict[bytes, bytes] = {}
         self._cached: dict[bytes, bytes] = {}
         self._needs_held = False
@@ -84,10 +84,10 @@ class Downloads:
                 case transfers.TransferRepeated(transfer_id):
                     self._confirm(transfer_id, self._total_bytes)
                 case codec.ArrayReceived(digest):
-                    content = b"".join(self._parts.pop(digest, ()))
+                    content = self._incomplete.pop(digest).finish()
                     self._received[digest] = self._share(digest, content)
                 case transfers.TransferAbandoned():
-                    self._parts.clear()
+                    self._incomplete.clear()
                     self._received.clear()
 
     def _free_for(self, header: pb.MessageHeader) -> None:
@@ -121,7 +121,6 @@ class Downloads:
         self._on_message(message)
 
     def _open_sink(self, entry: pb.ArrayEntry) -> codec.Sink:
-        # These are views of the frames that gRPC received. Joining them is the only copy.
-        parts: list[memoryview] = []
-        self._parts[entry.digest] = parts
-        return parts.append
+        # The sink gets views of the frames that gRPC received, so the builder makes the only copy.
+        builder = self._incomplete[entry.digest] = large_bytes.Builder(entry.length_bytes)
+        return builder.append

@@ -15,6 +15,7 @@ import numpy as np
 import numpy.typing as npt
 from flwr.app import Array, ArrayRecord
 
+from federation.system import large_bytes
 from federation.wire import npy
 
 _NUMBERS: Final = "biufc"
@@ -49,7 +50,10 @@ def serialised(values: npt.NDArray[Any]) -> bytes | None:
     else:
         return None
     header = header_of(values.dtype, values.shape, fortran_order=fortran_order)
-    return b"".join((header, flat.view(np.uint8).data))
+    content = large_bytes.Builder(len(header) + flat.nbytes)
+    content.append(header)
+    content.append(flat.view(np.uint8).data)
+    return content.finish()
 
 
 def install() -> None:

@@ -15,6 +15,7 @@ import ctypes
 import errno
 import fcntl
 import functools
+import mmap
 import os
 import socket
 import subprocess
@@ -115,6 +116,19 @@ def begin_sync(descriptor: int, offset: int, length: int) -> None:
         sync_file_range(
             descriptor, ctypes.c_int64(offset), ctypes.c_int64(length), ctypes.c_uint(_SYNC_FILE_RANGE_WRITE)
         )
+
+
+def advise_huge_pages(memory: memoryview) -> None:
+    """Ask Linux for transparent huge pages for a writable block that is about to be filled completely.
+
+    This is only advice, and numpy's switch for the same advice also turns it off.
+    """
+    advice, madvise = getattr(mmap, "MADV_HUGEPAGE", None), c_function("madvise")
+    if advice is None or madvise is None or os.environ.get("NUMPY_MADVISE_HUGEPAGE") == "0":
+        return
+    address = ctypes.addressof(ctypes.c_char.from_buffer(memory))
+    offset_in_page = address % mmap.PAGESIZE
+    madvise(ctypes.c_void_p(address - offset_in_page), ctypes.c_size_t(offset_in_page + len(memory)), advice)
 
 
 def drop_cached_pages(descriptor: int) -> None:
