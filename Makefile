@@ -62,7 +62,7 @@ test-kubernetes: lanes  ## run the tests on real API servers and, as root, on re
 
 lanes:
 	@$(ENVIRONMENT) .venv base dev
-	@$(ENVIRONMENT) .venv-s3-server s3-server
+	@$(if $(filter-out test,$(LANES)),$(ENVIRONMENT) .venv-s3-server s3-server)
 	@$(if $(filter test-conformance,$(LANES)),$(ENVIRONMENT) .venv-real-tables base real-tables)
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --checks "$(CHECKS)" --clusters "$(CLUSTERS)" $(ARGS)
 
