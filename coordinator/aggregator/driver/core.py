@@ -121,7 +121,8 @@ class Driver:
             case instructions.AcceptRound():
                 self.mailbox.round_checked.set()
             case instructions.AbandonBatch(batch_id, reason, message, remedy):
-                self.mailbox.abandon_batch(batch_id, reason, message, remedy)
+                # A later instruction may end the training. The app must not wake before `early_end` is set.
+                self.loop.call_soon(self.mailbox.abandon_batch, batch_id, reason, message, remedy)
             case instructions.FailTraining(reason, message, remedy):
                 self._end(reason, message, remedy)
             case instructions.StopApp(reason, message):
