@@ -29,9 +29,11 @@ def allow_interrupts() -> Iterator[None]:
 
 
 @contextlib.contextmanager
-def run_server() -> Iterator[str]:
-    """Yield the server's address."""
+def run_server(*last_modules: str, **more_variables: str) -> Iterator[str]:
+    """Yield the server's address. last_modules: what it imports beyond MODULES."""
     variables = fork_servers.environment() | {library_settings.OPENMP: "1", "PYTHONPATH": str(ROOT)}
+    variables |= more_variables
     open_files.raise_limit()
-    with allow_interrupts(), forkserver.running(Path(tempfile.gettempdir()), MODULES, variables) as server:
+    modules = (*MODULES, *last_modules)
+    with allow_interrupts(), forkserver.running(Path(tempfile.gettempdir()), modules, variables) as server:
         yield server

@@ -2,7 +2,8 @@
 
 The tests are collected once. A first fork runs them all, and notes which lines each reaches. Then each mutant
 gets a fork, which replaces the code of one function in memory, and runs the tests that reach the changed
-statement until one fails. No file of the repository changes, so a process that a test starts has no mutant.
+statement until one fails. No file of the repository changes, so a process that a test starts has the mutant
+only if it comes from the tests' fork server; see `forks`.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ import coverage
 import pytest
 from _pytest import runner
 
-from tools.mutants import mutations, results, selection
+from tools.mutants import forks, mutations, results, selection
 
 SLOWDOWN = 5
 """A mutant is caught if a test takes this many times as long as without it, plus the spare seconds."""
@@ -57,11 +58,19 @@ class Judge:
     ) -> None:
         self._root, self._scratch, self._pending, self._verdicts = root, scratch, pending, verdicts
         self._paths = sorted({mutant.path for _, mutant in pending})
+        self._forks = forks.Forks(scratch)
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtestloop(self, session: pytest.Session) -> bool:
         if session.testsfailed or not session.items:
             pytest.exit("the tests could not be collected", returncode=2)
+        with contextlib.ExitStack() as stack:
+            if any("fork_server" in item.fixturenames for item in session.items):
+                stack.enter_context(self._forks.run_server())
+            self._try_all(session)
+        return True
+
+    def _try_all(self, session: pytest.Session) -> None:
         functions = self._find_functions()
         gc.freeze()
         baselines = self._take_baselines(session.items)
@@ -89,18 +98,11 @@ class Judge:
             self._verdicts.record(row, mutant, failed_test)
             if number % 100 == 0:
                 print(f"{number} of {len(self._pending)} mutants tried", flush=True)
-        return True
 
     def _find_functions(self) -> dict[tuple[str, int], types.FunctionType]:
-        """Return all functions by file and first line, also those that a decorator hides."""
         for path in self._paths:
             importlib.import_module(path.removesuffix(".py").replace("/", "."))
-        gc.unfreeze()  # the tests freeze what they have imported, and `get_objects` skips that
-        return {
-            (function.__code__.co_filename, function.__code__.co_firstlineno): function
-            for function in gc.get_objects()
-            if type(function) is types.FunctionType and "<" not in function.__code__.co_qualname
-        }
+        return forks.index_functions()
 
     def _take_baselines(self, tests: Sequence[pytest.Item]) -> dict[str, Baseline]:
         def measure(send: Callable[[object], None]) -> None:
@@ -108,7 +110,8 @@ class Judge:
             tracer = coverage.Coverage(data_file=None, config_file=False, include=list(files.values()))
             tracer.set_option("run:disable_warnings", ["no-data-collected"])
             tracer.start()
-            measured = {}
+            self._forks.order_tracing(files.values())
+            measured, reached_in_forks = {}, {}
             for test, following in _with_following(tests):
                 tracer.switch_context(test.nodeid)
                 started, processor_started = time.monotonic(), time.process_time()
@@ -118,12 +121,16 @@ class Judge:
                     time.process_time() - processor_started,
                     failure,
                 )
+                reached_in_forks[test.nodeid] = self._forks.take_reached_lines()
+                self._forks.forget_processes()
             tracer.stop()
             reached = {name: {path: set() for path in files} for name in measured}
             for path, file in files.items():
                 for line, names in tracer.get_data().contexts_by_lineno(file).items():
                     for name in filter(None, names):
                         reached[name][path].add(line)
+                for name, places in reached_in_forks.items():
+                    reached[name][path].update(line for traced, line in places if traced == file)
             send(({name: Baseline(*measured[name], reached[name]) for name in measured}, list(sys.modules)))
 
         messages = self._in_fork(measure)
@@ -147,6 +154,7 @@ class Judge:
     ) -> str:
         """Return the first test that fails, hangs or ends its process; empty if the mutant survives."""
         code = _compile(mutant, function.__code__)
+        self._forks.order_mutant(function.__code__, code)
 
         def run_tests(send: Callable[[object], None]) -> None:
             function.__code__ = code
@@ -159,6 +167,7 @@ class Judge:
                 )
                 if _run(test, following):
                     return
+                self._forks.forget_processes()
             send("")
 
         return self._in_fork(run_tests)[-1]
@@ -186,6 +195,7 @@ class Judge:
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(child, signal.SIGKILL)
+            self._forks.kill_processes()
         received = []
         with mailbox.open("rb") as messages:
             while messages.peek(1):
