@@ -232,7 +232,7 @@ class Scene:
             now=lambda: self.now,
             fetches=build_fetches(self),
         )
-        self.controller = operator.controller
+        self.operator, self.controller = operator, operator.controller
 
     async def prepare_workload(self, training: snapshot.Training, clusters: int) -> runtimes.Workload:
         return runtimes.Workload(

@@ -207,6 +207,7 @@ class World:
         self.has_current_clients = False
         """Otherwise edges have client images of 0.8.0."""
         self.store_is_readable = True
+        self.client_image = ""
         self.models_in_use = models_in_use.ModelsInUse(lambda *_: None, lambda: None)
         self._artifacts: dict[str, Artifact] = {}
         self._cards: dict[str, tuple[dict, bytes]] = {}
@@ -409,7 +410,9 @@ class World:
             edge.link = None
         settings = service_objects.ServiceSettings(pods.Platform(), "account", "image", hub.NAMESPACE)
         images = prerequisites.ServerImages("image", ("custom",))
-        services = reconciler.ModelServices(self.api, images, settings, self.loop.unix_time)
+        services = reconciler.ModelServices(
+            self.api, images, settings, self.loop.unix_time, self.client_image
+        )
         self._agents = links.AgentLinks(self.loop.unix_time, lambda _: None, lambda _: None)
         services.use(self._agents)
         self.models_in_use = models_in_use.ModelsInUse(lambda *_: None, lambda: None)
