@@ -1,0 +1,341 @@
+"""A client's whole program behind a real gate: each field of its configuration has its effect."""
+
+import contextlib
+import json
+import os
+import random
+import shutil
+import signal
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import numpy as np
+import pytest
+from flwr.app import ArrayRecord, Message, RecordDict
+from flwr.common import FitIns, ndarrays_to_parameters
+from flwr.compat.common import recorddict_compat
+
+from coordinator.aggregator.rounds import events
+from edge_agent.client import config
+from edge_agent.gate import activity, local_certificates
+from edge_agent.gate.observations import Obstacle
+from federation.api.cluster_reasons import ClusterReason
+from federation.models import round_history
+from federation.runtime import interface
+from federation.system import forkserver, interpreter
+from tests.fakes import exchange, gated_edge, waiting
+from tests.loopback.clients.wired_client import COMPONENTS, PROJECT
+from tests.process import running
+
+federation, edge = exchange.federation, gated_edge.edge
+
+ZURICH = exchange.node("zurich")
+APP = """
+import os, pathlib, random, threading
+from flwr.app import ConfigRecord, Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+random.seed(7)
+print("rows read")
+
+@app.train()
+@app.evaluate()
+def answer(message, context):
+    calls = context.state.setdefault("calls", MetricRecord({"count": 0}))
+    calls["count"] += context.run_config["step"]
+    context.state["last"] = message.content["arrays"].copy()
+    pathlib.Path("notes.txt").write_text(context.node_config["rows"])
+    seen = {"count": calls["count"], "draw": random.random(), "ids": f"{context.run_id} {context.node_id}"}
+    records = {"arrays": message.content["arrays"], "seen": ConfigRecord(seen)}
+    return Message(RecordDict(records), reply_to=message)
+
+@app.query("raises")
+def fail(message, context):
+    raise KeyError("age")
+
+@app.query("hangs")
+def hang(message, context):
+    pathlib.Path("hangs").touch(exist_ok=False)  # the next client does not hang
+    threading.Event().wait()
+"""
+SCRIPTS = '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"'
+SCRIPT = """
+import pathlib, threading
+import flwr as fl
+
+class Client(fl.client.NumPyClient):
+    def __init__(self):
+        self.calls = 0
+        {start}
+
+    def fit(self, parameters, config):
+        self.calls += 1
+        {fit}
+        return parameters, 1, {{"calls": self.calls}}
+
+fl.client.start_client(server_address="127.0.0.1:9", client=Client().to_client())
+pathlib.Path("summary.txt").write_text("done")
+"""
+
+
+class Site:
+    """Runs one client after the other on the same directories. A crash fails a test at once."""
+
+    def __init__(self, edge: gated_edge.GatedEdge) -> None:
+        self.edge, self.federation = edge, edge.federation
+        self.directory = edge.federation.directory / "site"
+        (self.directory / "app").mkdir(parents=True)
+        (self.directory / "key").write_bytes(b"k" * 32)
+        self._may_end = False
+        edge.open()
+
+    def write_app(self, code: str, entry_points: str = COMPONENTS) -> None:
+        (self.directory / "app/pyproject.toml").write_text(PROJECT + entry_points)
+        (self.directory / "app/job.py").write_text(code)
+
+    @contextlib.contextmanager
+    def client(self, *, may_end: bool = False, **settings: Any) -> Iterator[running.Command]:
+        """Run a client, and kill it after the block."""
+        (self.directory / "config.json").write_text(self._build_config(settings).model_dump_json())
+        self._may_end = may_end
+        self._process = running.Command(
+            interpreter.command("edge_agent.client", "--config", "config.json"),
+            directory=self.directory,
+            environment=os.environ,
+            server=forkserver.given(),
+            stdin=0,
+            stdout=1,
+            stderr=2,
+        )
+        watcher = threading.Thread(target=self._stop_training_at_crash)
+        watcher.start()
+        try:
+            yield self._process
+        finally:
+            self._may_end = True
+            self._process.kill()
+            watcher.join()
+
+    def _build_config(self, settings: dict[str, Any]) -> config.ClientConfig:
+        return config.ClientConfig(
+            cluster="zurich",
+            dataset="heart",
+            training_namespace=exchange.NAMESPACE,
+            training_name=exchange.NAME,
+            training_uid="u",
+            aggregator_address=self.edge.address,
+            aggregator_server_name=local_certificates.SERVER_NAME,
+            credential_directory=self.edge.pass_.path,
+            app_directory=self.directory / "app",
+            run_config={"step": 2},
+            node_config={"rows": "Ada"},
+            state_directory=self.directory / "state",
+            state_key_file=self.directory / "key",
+            termination_log=self.directory / "termination-log",
+            **settings,
+        )
+
+    def _stop_training_at_crash(self) -> None:
+        status = self._process.wait()
+        if not self._may_end:
+            self.federation.handle(events.StopAsked("Stopped", f"the client has ended with {status}"))
+
+    def expect_end(self) -> None:
+        self._may_end = True
+
+    def until(self, holds: Callable[[], object]) -> None:
+        waiting.until(lambda: holds() or self._process.poll() is not None)
+        assert holds()
+
+    def ask(self, message_type: str = "train", content: RecordDict | None = None) -> Message:
+        self.federation.started()
+        content = content or RecordDict({"arrays": ArrayRecord([np.ones(2)])})
+        (reply,) = self.federation.grid.send_and_receive([Message(content, ZURICH, message_type)])
+        return reply
+
+    def fit(self) -> int:
+        """Return how many calls a script has counted."""
+        request = recorddict_compat.fitins_to_recorddict(
+            FitIns(ndarrays_to_parameters([np.ones(1)]), {}), True
+        )
+        return self.ask("train", request).content["fitres.metrics"]["calls"]
+
+    def read_termination_message(self) -> dict[str, str]:
+        return json.loads((self.directory / "termination-log").read_text())
+
+    def read_obstacle(self) -> Obstacle | None:
+        note = activity.read(self.edge.routes.path, self.edge.route.name)
+        return note and note.obstacle
+
+
+@pytest.fixture
+def site(edge: gated_edge.GatedEdge, forks: None) -> Site:
+    return Site(edge)
+
+
+def test_an_app_gets_its_context_and_the_owner_its_results(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    site.write_app(APP)
+    monkeypatch.setenv("HOST_IP", "127.0.0.1")
+    with socket.create_server(("127.0.0.1", 0)) as on_own_node:
+        address = f"127.0.0.1:{on_own_node.getsockname()[1]}"
+        network = {"closed_addresses": [address], "node_addresses": {address: "127.0.0.1"}}
+        with site.client(results_directory=site.directory / "results", **network) as process:
+            seen = site.ask().content["seen"]
+            assert (seen["count"], seen["ids"]) == (2, f"{exchange.RUN_ID} {ZURICH}")
+            site.until(lambda: not any(site.directory.glob("state/kept/reply-*")))
+            site.expect_end()
+            site.federation.on_loop(lambda: site.federation.driver.close("TrainingEnded", "done"))
+            assert process.wait() == 0
+    assert (site.directory / "results/files/notes.txt").read_text() == "Ada"
+    assert list(site.directory.glob("results/state/last*"))
+
+
+@pytest.mark.parametrize("promises_privacy", [False, True])
+def test_printed_lines_leave_unless_privacy_is_promised(site: Site, promises_privacy: bool) -> None:
+    site.write_app(APP)
+    with site.client(promises_privacy=promises_privacy):
+        site.ask()
+    assert bool(site.edge.lines("output")) is not promises_privacy
+
+
+def test_an_error_of_the_app_is_a_reply_that_leaves_the_client_running(site: Site) -> None:
+    site.write_app(APP)
+    with site.client(files_directory=site.directory / "files"):
+        assert "age" in site.ask("query.raises").error.reason
+        site.ask()
+        site.ask()
+    assert list(site.directory.glob("files/**/notes.txt"))
+
+
+def test_a_hang_is_told_to_the_agent_and_the_next_client_continues(site: Site) -> None:
+    site.write_app(APP)
+    generator = random.Random(7)
+    with site.client() as process:
+        assert site.ask().content["seen"]["draw"] == generator.random()
+        (message_id,) = site.federation.grid.push_messages([Message(RecordDict(), ZURICH, "query.hangs")])
+        site.until((site.directory / "state/app/hangs").exists)
+        site.expect_end()
+        site.federation.on_loop(lambda: site.federation.driver.sessions[ZURICH].withdraw(message_id, 0.01))
+        assert process.wait() == config.HUNG
+    assert site.read_termination_message()["reason"] == "ClientExited"
+    with site.client():
+        seen = site.ask().content["seen"]
+    assert (seen["count"], seen["draw"]) == (4, generator.random())
+
+
+def test_a_client_that_only_evaluates_stores_the_model(site: Site) -> None:
+    site.write_app(APP)
+    model = config.KeptModel(directory=site.directory / "models", name="study.1", training="demo/study")
+    with site.client(only_evaluates=True, kept_model=model):
+        assert "only the evaluation" in site.ask("train").error.reason
+        assert not site.ask("evaluate").has_error()
+    assert (site.directory / "models/study.1/model.safetensors").exists()
+
+
+def test_an_app_that_cannot_be_imported_is_reported_to_the_aggregator(site: Site) -> None:
+    site.write_app("raise KeyError('rows')")
+    with site.client(may_end=True) as process:
+        assert process.wait() == 1
+    status = site.federation.on_loop(lambda: site.federation.cluster_progress("zurich"))
+    assert status.reason == "AppNotLoadable"
+    assert "job.py" in status.message
+
+
+def test_a_failed_import_after_a_restart_is_left_to_the_agent_and_a_lost_state_is_not(site: Site) -> None:
+    site.write_app(APP)
+    with site.client():
+        site.ask()
+
+    (site.directory / "state/app/job.py").write_text("raise OSError('stale mount')")
+    with site.client(may_end=True) as process:
+        assert process.wait() == 1
+    assert site.read_termination_message()["reason"] == "AppNotLoadable"
+    assert "stale mount" in site.read_termination_message()["message"]
+
+    (site.directory / "state/app/job.py").write_text(APP)
+    (site.directory / "key").write_bytes(b"x" * 32)
+    with site.client(may_end=True) as process:
+        assert process.wait() == 1
+    status = site.federation.on_loop(lambda: site.federation.cluster_progress("zurich"))
+    assert status.reason == "StateLost"
+    assert "None" not in status.message
+
+
+def test_a_script_runs_to_its_end_at_a_stop_and_starts_anew_with_other_data(site: Site) -> None:
+    site.write_app(SCRIPT.format(start="", fit=""), SCRIPTS)
+    with site.client(results_directory=site.directory / "results") as process:
+        assert site.fit() == 1
+        site.expect_end()
+        process.send_signal(signal.SIGTERM)
+        process.wait()
+    assert (site.directory / "results/files/summary.txt").read_text() == "done"
+    with site.client(data_revision=1):
+        assert site.fit() == 1
+
+
+@pytest.mark.parametrize(
+    ("start", "fit", "obstacle"),
+    [
+        ("", "self.batches = (row for row in range(3))", Obstacle.UNSAVED_VARIABLES),
+        ("open('best', 'w').close()", "pathlib.Path('best').write_text('1')", Obstacle.OVERWRITTEN_FILE),
+    ],
+    ids=["variable", "file"],
+)
+def test_what_a_restart_would_lose_prevents_idle_stops_and_is_reported_after_a_crash(
+    site: Site, start: str, fit: str, obstacle: Obstacle
+) -> None:
+    site.write_app(SCRIPT.format(start=start, fit=fit), SCRIPTS)
+    with site.client(stops_when_idle=True):
+        site.fit()
+        site.until(lambda: site.read_obstacle() is obstacle)
+    with site.client(stops_when_idle=True):
+        site.fit()
+        site.until(lambda: not site.federation.progress.is_exact)
+
+
+def test_a_client_without_its_gpus_refuses_to_train(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.write_app(APP)
+    monkeypatch.setenv(interface.GPUS_VARIABLE, "1000")
+    with site.client(may_end=True) as process:
+        assert process.wait() == 1
+    status = site.federation.on_loop(lambda: site.federation.cluster_progress("zurich"))
+    assert status.reason == ClusterReason.GPU_NOT_USABLE
+    assert "driver" in status.message or "1000" in status.message
+
+
+def test_a_generator_in_the_apps_module_continues_after_a_crash(site: Site) -> None:
+    site.write_app(APP.replace("random.seed(7)", "random = random.Random(7)"))
+    generator = random.Random(7)
+    for _ in range(2):
+        with site.client():
+            assert site.ask().content["seen"]["draw"] == generator.random()
+            site.until(lambda: not any(site.directory.glob("state/kept/reply-*")))
+
+
+def test_a_client_reconnects_and_its_reply_has_the_revision_of_its_data(site: Site) -> None:
+    site.write_app(APP)
+    recorder = site.federation.progress.recorder
+    recorder.start(site.directory / "rounds.jsonl")
+    with contextlib.closing(recorder.file), site.client(data_revision=3):
+        site.until(lambda: site.edge.lines("hello"))
+        site.edge.publish(rule="renamed")
+        site.until(lambda: len(site.edge.lines("hello")) > 1)
+        site.ask()
+        recorder.finish(3600)
+    (record,) = round_history.read((site.directory / "rounds.jsonl").read_text().splitlines())
+    assert record.phases["Train"].clusters["zurich"].data_revision == 3
+
+
+def test_a_script_that_has_lost_its_generators_reports_it(site: Site) -> None:
+    site.write_app(SCRIPT.format(start="", fit=""), SCRIPTS)
+    with site.client():
+        site.fit()
+    shutil.rmtree(site.directory / "state/generators")
+    with site.client():
+        assert site.fit() == 2
+        site.until(lambda: not site.federation.progress.is_exact)
