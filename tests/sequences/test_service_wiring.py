@@ -1,9 +1,9 @@
 """What the controller of model services passes to its parts."""
 
-from tests.fakes import resources
+from coordinator.operator.model_services import accepted_records, reconciler
 from tests.sequences import nightly_federation, run_length
 from tests.sequences.nightly_federation import Federation
-from tests.sequences.serving import TEAM, TRAINING
+from tests.sequences.serving import TEAM
 
 federation = nightly_federation.federation
 _only_errors_are_logged = run_length._only_errors_are_logged
@@ -17,15 +17,18 @@ def test_a_service_that_leaves_the_hub_loses_its_pods_there(federation: Federati
     assert not federation.run(federation.world.api.find("Deployment"))
 
 
-def test_the_record_of_a_deleted_service_protects_its_version_beside_another_record(
-    federation: Federation,
-) -> None:
+def test_the_records_of_two_deleted_services_each_protect_their_version(federation: Federation) -> None:
     federation.begin(clusters=None)
+    api = federation.world.api
+    key = accepted_records.key_of(federation.run(api.find("ModelService")))
+    record = federation.run(api.get(*key))
+    metadata = {"name": f"{key.name}-2", "namespace": TEAM, "labels": record["metadata"]["labels"]}
+    federation.run(api.create(record | {"metadata": metadata}))
+    federation.train(0.95)
+
     federation.run(federation.world.delete_service())
-    federation.train(0.95, seconds=5)
-    spec = {"model": {"training": TRAINING}, "clusters": {}, "rollout": {"metric": "auc", "mode": "Max"}}
-    federation.run(federation.world.api.create(resources.resource("ModelService", "second", TEAM, spec)))
-    federation.wait(10)
+    federation.skip(reconciler.RECORDS_SECONDS)
+
     assert federation.protected == {"1", "2"}
 
 

@@ -40,9 +40,9 @@ def zeros():
 def note(**seen):
     pathlib.Path("seen.json").write_text(json.dumps(seen))
 
-def train(grid, rounds, **options):
+def train(grid, rounds, values=2, **options):
     strategy = FedAvg(min_train_nodes=1, min_evaluate_nodes=1, min_available_nodes=1)
-    strategy.start(grid, ArrayRecord([np.zeros(2)]), rounds, **options)
+    strategy.start(grid, ArrayRecord([np.zeros(values)]), rounds, **options)
 
 @app.main()
 def main(grid, context):
@@ -347,12 +347,13 @@ def test_a_replay_has_no_durations_and_names_a_file_that_it_has_written_again(tr
     assert all(report.round_started_at for report in training.hub.reports)
 
 
+@pytest.mark.slow
 def test_a_stop_during_a_replay_keeps_the_rounds_that_its_model_lacks(training: Training) -> None:
     main = """def evaluate(number, arrays):
         if number == 1 and "WAITS" in os.environ:
             print("replay waits", flush=True)
             raise KeyError(open(os.environ["WAITS"]).read())
-    train(grid, 3, evaluate_fn=evaluate)"""
+    train(grid, 3, values=2**17, evaluate_fn=evaluate)"""
     training.pack(APP + main)
     kill_in_round(training, 3)
     os.mkfifo(pipe := training.directory / "pipe")
@@ -391,7 +392,9 @@ def test_a_model_beyond_the_message_limit_gets_a_warning(training: Training) -> 
 
 
 @pytest.mark.linux
-def test_a_large_model_and_its_average_move_to_the_spool(training: Training) -> None:
+@pytest.mark.parametrize("clusters", [{}, {"trainOnly": "geneva"}], ids=["all", "one trainer"])
+def test_a_large_model_and_its_average_move_to_the_spool(training: Training, clusters: dict) -> None:
+    training.spec["clusters"] = clusters
     main = """first = ArrayRecord([np.zeros(2**20 + 1)])
     result = FedAvg(fraction_evaluate=0).start(grid, first, 1)
     note(files=[os.path.realpath(path) for path in pathlib.Path("/proc/self/fd").iterdir()])"""
@@ -448,3 +451,23 @@ def test_a_failure_in_an_installed_app_has_its_line(training: Training) -> None:
     training.start()
     training.connect("zurich")
     assert "(job.py" in training.wait().message
+
+
+def test_a_retry_selects_anew_if_a_round_has_failed_before_it_was_sent(training: Training) -> None:
+    main = """class Strategy(FedAvg):
+        def configure_train(self, *arguments):
+            messages = list(super().configure_train(*arguments))
+            for message in messages:
+                message.metadata.dst_node_id += int(os.environ["NODE_OFFSET"])
+            return messages
+    Strategy().start(grid, ArrayRecord([np.zeros(2)]), 1)"""
+    training.pack(APP + main)
+    training.environment["NODE_OFFSET"] = "1"  # no such nodes are connected
+    training.start()
+    training.connect("zurich", "geneva")
+    assert not training.wait().succeeded
+    assert not training.asked
+
+    training.environment["NODE_OFFSET"] = "0"
+    training.settings["retry"] = 1
+    assert wired.read_weight(training.complete("zurich", "geneva")) == 2
