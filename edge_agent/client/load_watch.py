@@ -33,6 +33,12 @@ _PROBES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
     (pathlib.Path, "is_file"),
     (pathlib.Path, "is_dir"),
 )
+_STATUS_QUERIES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
+    (os, "stat"),
+    (os.path, "getsize"),
+    (pathlib.Path, "stat"),
+)
+"""These count only if they fail, because scripts also print the size of a file that they have overwritten."""
 _REMOVING_EVENTS: Final = ("os.remove", "shutil.rmtree")
 _REMOVING_CALLS: Final = ("remove", "unlink", "rmtree", "rename", "move")
 
@@ -45,7 +51,9 @@ class LoadWatch:
     def __init__(self, directory: pathlib.Path) -> None:
         self._directory = os.path.realpath(directory)
         self._guarded: set[str] = set()
-        self._listed: set[str] = set()
+        self._listings: dict[str, frozenset[str]] = {}
+        """For each pattern that the script has searched for, the files that it had overwritten before."""
+        self._is_of_app = functools.cache(self._check_source)
         self._read: set[str] = set()
         self._copied: set[str] = set()
         self._opened_intact: set[str] = set()
@@ -59,7 +67,10 @@ class LoadWatch:
 
     def would_spare(self, name: str) -> bool:
         """Whether a start keeps the content of a file that this load has written."""
-        is_listed = str(pathlib.PurePosixPath(name).parent) in self._listed
+        path = pathlib.PurePosixPath("/", name)
+        is_listed = any(
+            path.match(pattern) and name not in overwritten for pattern, overwritten in self._listings.items()
+        )
         is_guarded = name in self._guarded - self._copied
         return is_listed or is_guarded or name in self._opened_intact - self._truncated
 
@@ -73,29 +84,31 @@ class LoadWatch:
         with contextlib.ExitStack() as stack:
             for owner, name in _PROBES:
                 stack.enter_context(stand_ins.wrapping(owner, name, _observe_probe))
+            for owner, name in _STATUS_QUERIES:
+                stack.enter_context(stand_ins.wrapping(owner, name, _observe_status_query))
             _active.append(self)
             stack.callback(_active.remove, self)
             yield
 
     def on_probe(self, path: object, caller: types.FrameType) -> None:
         """Count only the app's own questions, because `shutil.copy` also asks before it overwrites."""
-        name, source = self._locate(path), caller.f_code.co_filename
-        if name is None or source.startswith("<") or self._locate(source) is None:
+        source = caller.f_code.co_filename
+        if not self._is_of_app(source) or (name := self._locate(path)) is None:
             return
         if _find_conditions(source).get(caller.f_lineno):
             self._removed.add(name)
         elif name not in self._truncated:
             self._guarded.add(name)
 
-    def on_listing(self, path: object, caller: types.FrameType) -> None:
-        """Count a listing in a condition as a question about each file. One in a loop is often a cleanup."""
+    def on_listing(self, path: object, pattern: str, caller: types.FrameType) -> None:
+        """Count a listing in a condition as a question about each match. One in a loop is often a cleanup."""
         name, source = self._locate(path or "."), caller.f_code.co_filename
-        is_of_app = not source.startswith("<") and self._locate(source) is not None
-        if name is not None and is_of_app and caller.f_lineno in _find_conditions(source):
-            self._listed.add(name)
+        if name is not None and self._is_of_app(source) and caller.f_lineno in _find_conditions(source):
+            self._listings.setdefault(f"/{glob.escape(name)}/{pattern}", frozenset(self._truncated))
 
     def on_audit_event(self, event: str, arguments: tuple[Any, ...]) -> None:
-        if (name := self._locate(arguments[0])) is None:
+        path = arguments[1] if event == "os.rename" else arguments[0]
+        if (name := self._locate(path)) is None:
             return
         if event in _REMOVING_EVENTS:
             if arguments[1] in (None, -1):  # otherwise the name is relative to another directory
@@ -104,7 +117,7 @@ class LoadWatch:
             self._copied.add(name)
         elif event == "sqlite3.connect":
             self._opened_intact.add(name)
-        elif arguments[2] & os.O_TRUNC:
+        elif event == "os.rename" or arguments[2] & os.O_TRUNC:
             self._truncated.add(name)
         elif arguments[2] & (os.O_WRONLY | os.O_RDWR):
             self._opened_intact.add(name)
@@ -112,6 +125,9 @@ class LoadWatch:
             self._guarded.add(name)
         elif name not in self._truncated:
             self._read.add(name)
+
+    def _check_source(self, source: str) -> bool:
+        return not source.startswith("<") and self._locate(source) is not None
 
     def _locate(self, path: object) -> str | None:
         if not isinstance(path, str | bytes | os.PathLike):
@@ -129,23 +145,49 @@ def _observe_probe(probe: Callable[..., object], /, *arguments: Any, **options: 
     return probe(*arguments, **options)
 
 
+def _observe_status_query(query: Callable[..., object], /, *arguments: Any, **options: Any) -> object:
+    try:
+        return query(*arguments, **options)
+    except FileNotFoundError as error:
+        with contextlib.suppress(OSError, ValueError, IndexError):  # another thread may have ended the load
+            _active[-1].on_probe(error.filename, sys._getframe(2))
+        raise
+
+
 @functools.cache
 def _install_audit_hook() -> None:
     def observe(event: str, arguments: tuple[Any, ...]) -> None:
         if _active and event in (
             "open",
             "os.listdir",
+            "os.rename",
+            "glob.glob",
+            "pathlib.Path.glob",
             "shutil.copyfile",
             "sqlite3.connect",
             *_REMOVING_EVENTS,
         ):
             with contextlib.suppress(OSError, ValueError):  # the script's own call reports a bad path
                 if event == "os.listdir":
-                    _active[-1].on_listing(arguments[0], sys._getframe(1))
+                    _active[-1].on_listing(arguments[0], "*", sys._getframe(1))
+                elif event == "glob.glob":
+                    directory, pattern = os.path.split(os.fsdecode(arguments[0]))
+                    _active[-1].on_listing(directory, pattern, _find_caller_of_glob())
+                elif event == "pathlib.Path.glob":
+                    _active[-1].on_listing(arguments[0], str(arguments[1]), _find_caller_of_glob())
                 else:
                     _active[-1].on_audit_event(event, arguments)
 
     sys.addaudithook(observe)
+
+
+def _find_caller_of_glob() -> types.FrameType:
+    """Return the first frame outside this observation and the standard library's search."""
+    frame = sys._getframe()
+    inner_modules = (__name__, stand_ins.__name__, glob.__name__, pathlib.Path.glob.__module__)
+    while frame.f_back is not None and frame.f_globals.get("__name__") in inner_modules:
+        frame = frame.f_back
+    return frame
 
 
 @functools.cache

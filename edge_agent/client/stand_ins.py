@@ -40,6 +40,13 @@ class _StandIn:
     def __getattr__(self, name: str) -> object:
         return getattr(self.original, name)
 
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:  # `inspect` chooses its method with `isinstance`
+        return type(self.original)
+
+    def __repr__(self) -> str:
+        return repr(self.original)
+
     def __eq__(self, other: object) -> bool:
         return bool(self.original == other)
 

@@ -23,6 +23,14 @@ OVERWRITING = {
     "after a backup": f"{FOLDER}try: shutil.copy('state/n.txt', 'old')\nexcept OSError: pass\n{CREATE}",
     "by its own method": FOLDER + "path = pathlib.Path('state/n.txt')\nif path.exists(): path.unlink()",
     "before a question": f"{FOLDER}{CREATE}\nassert isfile('state/n.txt')",
+    "unseen, before it reads the size": f"{FOLDER}os.system('echo 0 > state/n.txt'); os.stat('state/n.txt')",
+    "after a search for other files": f"{FOLDER}if not glob.glob('state/*.csv'): {CREATE}",
+    "after a search in another folder": f"{FOLDER}if not list(pathlib.Path().glob('*.txt')): {CREATE}",
+    "after a cleanup": f"{FOLDER}for old in pathlib.Path('state').glob('*'): old.unlink()\n{CREATE}",
+    "before a search": f"{FOLDER}{CREATE}\nif not glob.glob('state/*'): raise SystemExit",
+    "by a rename before a question": (
+        f"{FOLDER}open('new', 'w').close(); os.replace('new', 'state/n.txt'); isfile('state/n.txt')"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -33,6 +41,11 @@ SPARING = {
     "after an error": f"{FOLDER}try: open('state/n.txt').close()\nexcept FileNotFoundError: {CREATE}",
     "if not listed": f"{FOLDER}if 'n.txt' not in os.listdir('state'): {CREATE}",
     "if not matched": f"{FOLDER}if not glob.glob('state/n.txt'): {CREATE}",
+    "if no wildcard matches": f"{FOLDER}if not glob.glob('state/*.txt'): {CREATE}",
+    "if no path matches": f"{FOLDER}if not list(pathlib.Path('.').glob('state/n*')): {CREATE}",
+    "without a status": f"{FOLDER}try: os.stat('state/n.txt')\nexcept OSError: {CREATE}",
+    "without its own status": f"{FOLDER}try: pathlib.Path('state/n.txt').stat()\nexcept OSError: {CREATE}",
+    "without a size": f"{FOLDER}try: os.path.getsize('state/n.txt')\nexcept OSError: {CREATE}",
     "beside a lock": f"{FOLDER}if not isfile('state/n.txt'): os.mkdir('l'); {CREATE}; shutil.rmtree('l')",
     "resumed and rewritten": (
         f"{FOLDER}path = pathlib.Path('state/n.txt')\n"

@@ -1,5 +1,6 @@
 """A function that a script keeps from its observed load behaves like the original afterwards."""
 
+import inspect
 import os
 import pathlib
 import pickle
@@ -14,6 +15,9 @@ from edge_agent.client import load_watch, unseeded_draws
 FUNCTIONS = [
     "glob:glob",
     "os:access",
+    "os:stat",
+    "os.path:getsize",
+    "pathlib:Path.stat",
     "os.path:exists",
     "os.path:isfile",
     "os.path:isdir",
@@ -55,6 +59,15 @@ def test_a_registry_finds_a_kept_function_and_the_original_under_one_key(tmp_pat
     assert weakref.ref(original) in {weakref.ref(imported)}
     assert weakref.ref(imported) in {weakref.ref(original)}
     assert imported != import_while_loading(tmp_path, FUNCTIONS[FUNCTIONS.index(name) - 1])
+
+
+@pytest.mark.parametrize("name", FUNCTIONS)
+def test_inspect_describes_a_kept_function_like_the_original(tmp_path, name):
+    imported, original = import_while_loading(tmp_path, name), pkgutil.resolve_name(name)
+    for describe in (repr, inspect.isfunction, inspect.ismethod, inspect.isbuiltin):
+        assert describe(imported) == describe(original)
+    if inspect.isfunction(original):
+        assert inspect.getfile(imported) == inspect.getfile(original)
 
 
 def test_a_kept_function_has_the_attributes_of_the_original(tmp_path):
