@@ -1,0 +1,167 @@
+"""An aggregator's whole program on an untested Flower, with a journal of 0.9.0, and in masked rounds."""
+
+import contextlib
+import hashlib
+import json
+import signal
+
+import pytest
+
+from coordinator.aggregator.journal import database, masked_attempts, schema
+from federation.flower.internals import Check
+from federation.system import version
+from federation.wire import hanse_pb2 as pb
+from tests.fakes import exchange, masked_edges, owned_edge
+from tests.loopback.aggregator import wired_aggregator as wired
+from tests.loopback.aggregator.wired_aggregator import Training
+from tests.process import deaths
+
+training = wired.training
+
+APP = """import time
+started = time.time_ns()
+import os
+import numpy as np
+from flwr.app import ArrayRecord
+from flwr.serverapp import ServerApp
+from flwr.serverapp.strategy import FedAvg, strategy_utils
+
+app, flowers_average = ServerApp(), strategy_utils.aggregate_arrayrecords.__code__
+
+def train(grid, rounds, values=2, **options):
+    FedAvg(fraction_evaluate=0).start(grid, ArrayRecord([np.zeros(values)]), rounds, **options)
+
+@app.main()
+def main(grid, context):
+    """
+# A fork has imported Flower already, so PYTHONPATH cannot give it another installation.
+ON_ANOTHER_FLOWER = """
+import os, runpy, flwr
+flwr.__spec__.origin = os.environ["FLOWER_ORIGIN"]
+runpy.run_module("coordinator.aggregator", run_name="__main__")
+"""
+
+
+def start_on_untested_flower(training: Training, failed_check: Check) -> None:
+    """Start on a Flower 1.99.0 for which the cache has the result of the self-test."""
+    (package := training.directory / "packages/flwr").mkdir(parents=True)
+    (package.parent / "flwr-1.99.0.dist-info").mkdir()
+    installation = f"{version.VERSION} 1.99.0 {package} {package.stat().st_ctime_ns}"
+    (verdicts := training.directory / "cache/hanse/flower-checks").mkdir(parents=True)
+    verdict = json.dumps({"version": "1.99.0", "failures": {failed_check: "it differs"}})
+    (verdicts / f"{hashlib.sha256(installation.encode()).hexdigest()}.json").write_text(verdict)
+    (training.directory / "another_flower.py").write_text(ON_ANOTHER_FLOWER)
+    training.environment |= {
+        "PYTHONPATH": str(training.directory),
+        "XDG_CACHE_HOME": str(training.directory / "cache"),
+        "FLOWER_ORIGIN": str(package / "__init__.py"),
+    }
+    training.start("another_flower")
+
+
+def test_a_flower_with_another_average_refuses_secure_aggregation_before_the_import(
+    training: Training,
+) -> None:
+    training.pack("raise KeyError")
+    training.spec |= owned_edge.MASKED
+    start_on_untested_flower(training, Check.AVERAGE)
+    finished = training.wait()
+    assert finished.reason == "AppNotLoadable"
+    assert "Secure aggregation cannot run on Flower 1.99.0" in finished.message
+
+
+@pytest.mark.slow
+def test_a_flower_with_another_average_averages_plain_updates_itself(training: Training) -> None:
+    training.pack(
+        APP + "train(grid, 1); assert strategy_utils.aggregate_arrayrecords.__code__ is flowers_average"
+    )
+    start_on_untested_flower(training, Check.AVERAGE)
+    training.connect("zurich", "geneva")
+    finished = training.wait()
+    assert finished.succeeded, finished
+    assert "Flower averages the updates itself" in finished.message
+
+
+@pytest.mark.slow
+def test_a_flower_with_another_round_loop_warns_that_the_journal_grows(training: Training) -> None:
+    training.pack(
+        APP + "train(grid, 10**6, 1000, evaluate_fn=lambda number, _: exit() if number == 3 else None)"
+    )
+    start_on_untested_flower(training, Check.ROUND_LOOP)
+    training.connect("zurich", "geneva")
+    training.wait()
+    assert "cannot skip rounds on Flower 1.99.0" in training.hub.reports[-1].size_warning
+
+
+def open_journal(training: Training) -> contextlib.closing[database.Journal]:
+    title = f"{exchange.NAMESPACE}/{exchange.NAME}"
+    facts = {"training": title, "uid": "u1", "app": training.settings["app_digest"]}
+    return contextlib.closing(database.Journal(training.journal, facts))
+
+
+def record_start_time(training: Training, nanoseconds: int) -> None:
+    """Record the app's variable `started` as 0.9.0 did."""
+    with open_journal(training) as journal:
+        journal.ensure_fact(f"{schema.READING}time_ns@job:2:10#1", lambda: str(nanoseconds))
+
+
+def test_an_app_reads_the_time_that_its_journal_has_recorded(training: Training) -> None:
+    training.pack(APP + "train(grid, 1); print(f'started at {started}.', flush=True)")
+    record_start_time(training, 42)
+    training.complete("zurich", "geneva")
+    assert "started at 42." in training.read_log()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("has_recorded_time", [False, True])
+def test_a_return_within_a_replay_diverges_only_with_a_recorded_time(
+    training: Training, has_recorded_time: bool
+) -> None:
+    training.pack(APP + "for _ in range(int(os.environ['STARTS'])): train(grid, 1)")
+    plan = deaths.Plan(training.directory, {"aggregator.app-ended": 1}, "")
+    training.environment |= plan.environment | {"STARTS": "2"}
+    training.start()
+    training.connect("zurich", "geneva")
+    assert training.process.wait() == -signal.SIGKILL, training.read_log()
+    if has_recorded_time:
+        record_start_time(training, 42)
+
+    training.environment["STARTS"] = "1"
+    training.start()
+    finished = training.wait()
+
+    has_diverged = not finished.succeeded or bool(training.hub.reports[-1].diverged)
+    assert has_diverged is has_recorded_time, finished
+
+
+class Gates(masked_edges.MaskedEdges):
+    def start(self) -> None:
+        self.federation.expect(*self.edges)
+        for edge in self.edges.values():
+            self._start_gate(edge)
+
+
+def run_masked(training: Training, main: str) -> pb.TrainingFinished:
+    training.pack(APP + main)
+    training.spec |= owned_edge.MASKED
+    training.start()
+    with contextlib.ExitStack() as stack:
+        gates = Gates(training, stack, {"assignment": {"rounds": 5}})
+        gates.add("east")
+        gates.edges["east"].set(assignment={"rounds": 1})  # so its budget does not last for round 2
+        gates.start()
+        return training.wait()
+
+
+@pytest.mark.slow
+def test_a_crash_after_a_partial_sum_makes_the_round_final_and_stores_its_attempt(training: Training) -> None:
+    main = """class Strategy(FedAvg):
+        def aggregate_train(self, number, replies):
+            assert not any(reply.has_error() for reply in replies)
+            return super().aggregate_train(number, replies)
+    Strategy(fraction_evaluate=0).start(grid, ArrayRecord([np.zeros(2)]), 2)"""
+    finished = run_masked(training, main)
+    assert "RoundIsFinal" in [notice.reason for notice in finished.notices], finished
+    with open_journal(training) as journal:
+        attempt = masked_attempts.parse(journal.facts[schema.ATTEMPT])
+    assert attempt.step is masked_attempts.Step.SHARES
