@@ -29,6 +29,10 @@ NOT_RECORDED = "not_recorded"
 """Without the history of rounds."""
 HOSPITALS = ROOT / "simulations" / "hospitals"
 ARRAYS = 10
+ALWAYS_SAVED_BYTES = 10**9
+"""A client saves only replies that took some time. With a model of this size, the app would be just quick
+enough in some rounds, so it waits until each reply is saved, as it would be after real training.
+"""
 COMMAND = (sys.executable, "-P", "-m", "hanse.cli.main")
 
 
@@ -125,7 +129,12 @@ def logged_at(results: Path, event: str) -> float:
 def no_op_config(timings: Path, *, model_bytes: int, rounds: int) -> dict[str, object]:
     """Return the run config with which APP moves a model of `model_bytes` to and fro."""
     arrays = {"array-count": ARRAYS, "array-bytes": model_bytes // ARRAYS}
-    return {"num-server-rounds": rounds, **arrays, "timings-file": str(timings)}
+    from edge_agent.client import saved_state  # the lower bound imports this module, and needs no Flower
+
+    config = {"num-server-rounds": rounds, **arrays, "timings-file": str(timings)}
+    if model_bytes >= ALWAYS_SAVED_BYTES:
+        config["minimum-seconds"] = saved_state.WORTH_SAVING_SECONDS
+    return config
 
 
 def write_scenario(directory: Path, timings: Path, *, clients: int, model_bytes: int, rounds: int) -> None:

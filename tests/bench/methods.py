@@ -120,5 +120,10 @@ BY_PART = {
         short rounds are 3,000, with a model of 10 kB and two clients. The others are 40, with 300 clients
         that share one process.
     """,
-    "gigabyte": "The method is that of [a round with two clients](#a-round-with-two-clients).",
+    "gigabyte": """
+        The method is that of [a round with two clients](#a-round-with-two-clients), except that the app takes
+        at least half a second, so that the clients save each reply on their disk as they do after real
+        training. The lower bound syncs nothing to the disk, and unlike Hanse's clients, it does not ask for
+        huge pages when it serializes or receives an array.
+    """,
 }

@@ -21,6 +21,8 @@ def train(message: Message, context: Context) -> Message:
         values = array.numpy()
         values[0] += 1.0
         arrays[name] = Array(values)
+    if minimum_seconds := float(context.run_config["minimum-seconds"]):
+        time.sleep(max(0.0, started + minimum_seconds - time.perf_counter()))
     metrics = MetricRecord({"num-examples": 1, "app-seconds": time.perf_counter() - started})
     return Message(content=RecordDict({"arrays": arrays, "metrics": metrics}), reply_to=message)
 
