@@ -49,7 +49,7 @@ class Inline:
     """A loop for the driver, whose callers are already on the loop's thread and cannot wait for it."""
 
     def __init__(self, loop: VirtualLoop) -> None:
-        self.call_later = loop.call_later
+        self.call_soon, self.call_later = loop.call_soon, loop.call_later
 
     def call_soon_threadsafe(self, function: Callable[..., object], *arguments: Any) -> None:
         function(*arguments)
