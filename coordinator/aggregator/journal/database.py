@@ -121,7 +121,7 @@ class Journal:
         self.grown_bytes = 0
         """The total size of the replies that this process has appended."""
         self._number = self.recovered[-1][1] if self.recovered else 0
-        self._delete_unused_segments(entry for entry, _ in self.recovered)
+        self._delete_unused_segments(_collect_segments(entry for entry, _ in self.recovered))
         self._thread = threading.Thread(target=self._run, name="journal", daemon=True)
         self._thread.start()
 
@@ -264,7 +264,7 @@ class Journal:
             if not self._is_writable():
                 return False
             with self._translate_errors():
-                stored = self._read_entries()
+                stored = dict(self._iterate_entries())
                 rows = [(number, entry) for number, entry in stored.items() if number <= snapshot.until]
                 replaced = retention.replaced_numbers(rows, snapshot, late_messages)
                 if not replaced:
@@ -293,7 +293,8 @@ class Journal:
                 self._connection.execute("commit")
             failpoints.reach("aggregator.snapshot-counts")
             self._spares.pop(snapshot.start, None)
-            self._delete_unused_segments([snapshot, *(stored[number] for number in stored.keys() - replaced)])
+            remaining = [snapshot, *(stored[number] for number in stored.keys() - replaced)]
+            self._delete_unused_segments(_collect_segments(remaining))
             return True
 
     # -- spares ----------------------------------------------------------------------------------
@@ -366,8 +367,9 @@ class Journal:
 
     def _delete_segments_of_old_spares(self) -> None:
         with self._translate_errors():
-            stored = self._read_entries()
-        self._delete_unused_segments(stored.values())
+            # A journal with spares has the entries of all rounds, so they must not all be in memory at once.
+            used_segments = _collect_segments(entry for _, entry in self._iterate_entries())
+        self._delete_unused_segments(used_segments)
 
     def _covers_same_entries(self, stored: spares.StoredSpare) -> bool:
         return spares.digest_entries(self._connection, stored.spare.snapshot) == stored.entries_digest
@@ -377,13 +379,13 @@ class Journal:
     def _is_writable(self) -> bool:
         return not self._closed and self._faults.failed_write is None
 
-    def _read_entries(self) -> dict[int, entries.Any]:
+    def _iterate_entries(self) -> Iterator[tuple[int, entries.Any]]:
         lines = self._connection.execute("select number, line from entries order by number")
-        return {number: entries.read(line) for number, line in lines}
+        return ((number, entries.read(line)) for number, line in lines)
 
-    def _delete_unused_segments(self, stored: Iterable[entries.Any]) -> None:
+    def _delete_unused_segments(self, of_entries: frozenset[int]) -> None:
         of_spares = {place.segment for spare in self._spares.values() for place in spare.places}
-        used = _collect_segments(stored) | of_spares
+        used = of_entries | of_spares
         with self._buffer.lock:
             unwritten = _collect_segments(self._buffer.list_entries())
             self.segments.keep_only(used | unwritten | self.partial_replies.segments())
