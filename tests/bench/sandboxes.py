@@ -16,7 +16,7 @@ from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from tests.bench import figures, hanse, parts
 from tests.bench.figures import MB
-from tests.fakes import waiting
+from tests.fakes import sandbox_host, waiting
 from tests.process import federations, hubs, machines
 
 
@@ -75,6 +75,7 @@ def _train(place: Path, rounds: int, *, has_sandbox: bool) -> tuple[list[float],
 
 def _measure(run: parts.Run) -> None:
     logs.configure("bench", "ERROR")  # the hub is in this process
+    sandbox_host.require_bubblewrap()
     starts: list[float] = []
     rounds: list[list[float]] = [[], []]
     memory: list[int] = []
