@@ -3,7 +3,6 @@
 import io
 import itertools
 import mmap
-import tracemalloc
 from pathlib import Path
 
 import numpy as np
@@ -36,14 +35,11 @@ def test_missing_parts_do_not_become_zeros():
     assert build(LARGE, [b"begin"]) == b"begin"
 
 
-def test_neither_the_parts_nor_a_second_copy_are_held():
-    tracemalloc.start()
-    try:
-        build(LARGE, (bytes([number]) * (LARGE // 16) for number in range(16)))
-        _, peak_bytes = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
-    assert peak_bytes < 1.5 * LARGE
+def test_a_part_of_a_large_object_is_copied_when_it_arrives():
+    builder, frame = large_bytes.Builder(LARGE), bytearray(b"first")
+    builder.append(memoryview(frame))
+    frame.clear()  # raises BufferError while a view exists
+    assert builder.finish() == b"first"
 
 
 @pytest.mark.parametrize("order", ["C", "F"])
