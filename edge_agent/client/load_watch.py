@@ -10,7 +10,6 @@ The prediction can be wrong, so `script_files` also checks what a later start ha
 
 from __future__ import annotations
 
-import ast
 import contextlib
 import functools
 import glob
@@ -21,12 +20,13 @@ import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from edge_agent.client import stand_ins
+from edge_agent.client import script_conditions, stand_ins
 
 _PROBES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
     (glob, "glob"),
     (os, "access"),
     (os.path, "exists"),
+    (os.path, "lexists"),
     (os.path, "isfile"),
     (os.path, "isdir"),
     (pathlib.Path, "exists"),
@@ -40,7 +40,6 @@ _STATUS_QUERIES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
 )
 """These count only if they fail, because scripts also print the size of a file that they have overwritten."""
 _REMOVING_EVENTS: Final = ("os.remove", "shutil.rmtree")
-_REMOVING_CALLS: Final = ("remove", "unlink", "rmtree", "rename", "move")
 
 _active: list[LoadWatch] = []
 
@@ -56,6 +55,9 @@ class LoadWatch:
         self._is_of_app = functools.cache(self._check_source)
         self._read: set[str] = set()
         self._copied: set[str] = set()
+        """The files that the script has copied before it overwrote them."""
+        self._backups: set[str] = set()
+        """The names to which it has moved a guarded file, as `shelve` does at each commit."""
         self._opened_intact: set[str] = set()
         self._truncated: set[str] = set()
         self._removed: set[str] = set()
@@ -63,7 +65,8 @@ class LoadWatch:
     def would_remove(self, name: str) -> bool:
         """Whether a start deletes this file, or a directory that contains it."""
         path = pathlib.PurePosixPath(name)
-        return any(str(place) in self._removed for place in (path, *path.parents))
+        is_removed = any(str(place) in self._removed for place in (path, *path.parents))
+        return is_removed and name not in self._backups
 
     def would_spare(self, name: str) -> bool:
         """Whether a start keeps the content of a file that this load has written."""
@@ -71,8 +74,9 @@ class LoadWatch:
         is_listed = any(
             path.match(pattern) and name not in overwritten for pattern, overwritten in self._listings.items()
         )
-        is_guarded = name in self._guarded - self._copied
-        return is_listed or is_guarded or name in self._opened_intact - self._truncated
+        is_guarded = name in self._guarded and name not in self._copied
+        is_intact = name in self._opened_intact and name not in self._truncated
+        return is_listed or is_guarded or is_intact or name in self._backups
 
     def has_resumed_from(self, name: str) -> bool:
         """Whether this load has read an existing file before writing it, other than for a backup copy."""
@@ -95,7 +99,7 @@ class LoadWatch:
         source = caller.f_code.co_filename
         if not self._is_of_app(source) or (name := self._locate(path)) is None:
             return
-        if _find_conditions(source).get(caller.f_lineno):
+        if script_conditions.find(source).get(caller.f_lineno):
             self._removed.add(name)
         elif name not in self._truncated:
             self._guarded.add(name)
@@ -103,7 +107,7 @@ class LoadWatch:
     def on_listing(self, path: object, pattern: str, caller: types.FrameType) -> None:
         """Count a listing in a condition as a question about each match. One in a loop is often a cleanup."""
         name, source = self._locate(path or "."), caller.f_code.co_filename
-        if name is not None and self._is_of_app(source) and caller.f_lineno in _find_conditions(source):
+        if name is not None and self._is_of_app(source) and caller.f_lineno in script_conditions.find(source):
             self._listings.setdefault(f"/{glob.escape(name)}/{pattern}", frozenset(self._truncated))
 
     def on_audit_event(self, event: str, arguments: tuple[Any, ...]) -> None:
@@ -114,15 +118,23 @@ class LoadWatch:
             if arguments[1] in (None, -1):  # otherwise the name is relative to another directory
                 self._removed.add(name)
         elif event == "shutil.copyfile":
-            self._copied.add(name)
+            if name not in self._truncated:
+                self._copied.add(name)
         elif event == "sqlite3.connect":
             self._opened_intact.add(name)
-        elif event == "os.rename" or arguments[2] & os.O_TRUNC:
+        elif event == "os.rename":
+            is_backup = self._locate(arguments[0]) in self._guarded
+            (self._backups if is_backup else self._truncated).add(name)
+        else:
+            self._on_open(name, path, flags=arguments[2])
+
+    def _on_open(self, name: str, path: str, flags: int) -> None:
+        if flags & os.O_TRUNC:
             self._truncated.add(name)
-        elif arguments[2] & (os.O_WRONLY | os.O_RDWR):
-            self._opened_intact.add(name)
-        elif not os.path.lexists(arguments[0]):  # the script may create it after the error
+        elif not flags & os.O_CREAT and not os.path.lexists(path):  # the script may create it after the error
             self._guarded.add(name)
+        elif flags & (os.O_WRONLY | os.O_RDWR):
+            self._opened_intact.add(name)
         elif name not in self._truncated:
             self._read.add(name)
 
@@ -188,32 +200,3 @@ def _find_caller_of_glob() -> types.FrameType:
     while frame.f_back is not None and frame.f_globals.get("__name__") in inner_modules:
         frame = frame.f_back
     return frame
-
-
-@functools.cache
-def _find_conditions(source: str) -> dict[int, bool]:
-    """Return the lines of a file's conditions, each with whether it reads `if exists(path): remove(path)`."""
-    try:
-        tree = ast.parse(pathlib.Path(source).read_bytes())
-    except SyntaxError:
-        return {}
-    conditions: dict[int, bool] = {}
-    for node in ast.walk(tree):
-        if isinstance(node, ast.If):
-            mentioned = {ast.unparse(part) for part in ast.walk(node.test) if isinstance(part, ast.expr)}
-            removes = any(_find_removed_path(part) in mentioned for part in ast.walk(node))
-            lines = range(node.test.lineno, (node.test.end_lineno or node.test.lineno) + 1)
-            conditions |= dict.fromkeys(lines, removes)
-    return conditions
-
-
-def _find_removed_path(node: ast.AST) -> str | None:
-    """Return the expression that a call such as `os.remove(path)` or `path.unlink()` removes."""
-    if not isinstance(node, ast.Call):
-        return None
-    owner, _, function = ast.unparse(node.func).rpartition(".")
-    if function not in _REMOVING_CALLS:
-        return None
-    if owner in ("", "os", "shutil"):
-        return ast.unparse(node.args[0]) if node.args else None
-    return owner

@@ -1,15 +1,17 @@
 """Which files of a script a restart overwrites. A real second start is the oracle for each prediction."""
 
 import contextlib
+import dbm.dumb
 import os
 import pathlib
+import shelve
 
 import pytest
 import structlog
 
 from edge_agent.client import script_files
 
-IMPORTS = "import glob, os, pathlib, shutil, sqlite3\nfrom os.path import isfile\n"
+IMPORTS = "import glob, os, pathlib, shutil, sqlite3, zipfile\nfrom os.path import isfile\n"
 CREATE = "pathlib.Path('state/n.txt').write_text('0')"
 FOLDER = "os.makedirs('state', exist_ok=True)\n"
 OVERWRITING = {
@@ -31,6 +33,12 @@ OVERWRITING = {
     "by a rename before a question": (
         f"{FOLDER}open('new', 'w').close(); os.replace('new', 'state/n.txt'); isfile('state/n.txt')"
     ),
+    "after a cleanup of what it has found": (
+        f"{FOLDER}found = glob.glob('state/*')\nif found:\n    for old in found: os.remove(old)\n{CREATE}"
+    ),
+    "by a rename of a new temporary file": (
+        f"{FOLDER}open('new', 'x').close(); os.replace('new', 'state/n.txt')"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -51,6 +59,20 @@ SPARING = {
         f"{FOLDER}path = pathlib.Path('state/n.txt')\n"
         "path.write_text('another start ' + (path.read_text() if path.exists() else ''))"
     ),
+    "removed only if empty": (
+        f"{FOLDER}path = pathlib.Path('state/n.txt')\n"
+        f"if path.exists() and path.stat().st_size == 0: path.unlink()\nif not path.exists(): {CREATE}"
+    ),
+    "removed only if unreadable": (
+        f"{FOLDER}if isfile('state/n.txt'):\n    try: pathlib.Path('state/n.txt').read_text()\n"
+        "    except ValueError: os.remove('state/n.txt')"
+    ),
+    "if missing, before a backup": (
+        f"{FOLDER}if not isfile('state/n.txt'): {CREATE}\nshutil.copy('state/n.txt', 'old')"
+    ),
+    "as an archive that grows": FOLDER + "zipfile.ZipFile('state/n.txt', 'a').close()",
+    "if nothing was found": f"{FOLDER}found = sorted(glob.glob('state/*.txt'))\nif not found: {CREATE}",
+    "without a link": f"{FOLDER}if not os.path.lexists('state/n.txt'): {CREATE}",
     "touched": FOLDER + "pathlib.Path('state/n.txt').touch()",
     "beside an unchanged file": FOLDER + "pathlib.Path('settings.txt').write_text(str(os.urandom(4)))",
 }
@@ -95,6 +117,20 @@ def test_the_first_start_predicts_what_the_second_one_does(tmp_path, case: str) 
     assert script.files.lost == endangered
     assert script.answer() == (is_lost, endangered)
     assert os.path.exists is exists
+
+
+def test_a_shelf_survives_a_restart_and_does_not_prevent_a_stop(tmp_path) -> None:
+    def count(*_) -> int:
+        with shelve.Shelf(dbm.dumb.open(str(script.directory / "shelf"))) as shelf:
+            shelf["rounds"] += 1
+            return shelf["rounds"]
+
+    beginning = "with shelve.Shelf(dbm.dumb.open('shelf')) as shelf: shelf.setdefault('rounds', 0)"
+    script, objections = Script(tmp_path, f"import dbm.dumb, shelve\n{beginning}"), []
+    for number in (1, 2, 3):
+        script.start()
+        app = script.files.around(count, lambda: objections.append("lost"), objections.append)
+        assert (app(None, None), objections) == (number, [])
 
 
 def test_a_loss_that_was_not_predicted_is_reported_and_prevents_further_stops(tmp_path) -> None:
