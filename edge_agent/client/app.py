@@ -296,7 +296,7 @@ def _load(
             if files is not None:
                 stack.enter_context(files.loading())
                 if config.stops_when_idle:
-                    stack.enter_context(draws.observing())
+                    stack.enter_context(draws.observing(loading.locate_app_code(config).has_file))
             return loading.import_app(config, reference, run_config), run_config, files
     ranks = group.RankGroup(channel.Setup(config, reference, run_config), output)
     atexit.register(ranks.finish)

@@ -1,24 +1,30 @@
 """Observes whether a script draws unseeded random numbers while it loads, which its next start cannot repeat.
 
 A variable that is too large to save may depend on them, as a shuffled table does. The observation covers the
-global generators of Python, numpy and torch, and `numpy.random.default_rng()`. Other sources go unnoticed, so
-`script_state` also compares what a later start has really created.
+global generators of Python, numpy and torch, `numpy.random.default_rng()`, and the generators of Python and
+numpy that the app's own code creates. Other sources go unnoticed, so `script_state` also compares what a
+later start has really created.
 """
 
 from __future__ import annotations
 
 import contextlib
+import linecache
 import pickle
 import random
+import re
 import sys
 import types
 from collections.abc import Callable, Iterator
-from typing import Any
+from typing import Any, Final
 
 import numpy as np
 
 from edge_agent.client import stand_ins
 from federation.system import import_hooks
+
+_SEEDED_RANDOM_STATE: Final = re.compile(r"RandomState\((?!\)|(seed=)?None\))")
+"""`RandomState` fetches entropy even if it then applies a seed, so only the source shows the difference."""
 
 
 class UnseededDraws:
@@ -31,11 +37,13 @@ class UnseededDraws:
         self.affects_arrays = self.affects_tensors = False
 
     @contextlib.contextmanager
-    def observing(self) -> Iterator[None]:
+    def observing(self, is_of_app: Callable[[str, str], bool]) -> Iterator[None]:
+        """is_of_app: Whether the module with this name and file is the app's own."""
         with (
             self._observe_global(random, random.getstate),
             self._observe_global(np.random, lambda: pickle.dumps(np.random.get_state(legacy=False))),
             self._observe_new_generators(),
+            self._observe_entropy(is_of_app),
             self._observe_torch(),
         ):
             yield
@@ -75,6 +83,34 @@ class UnseededDraws:
             yield
         if any(generator.bit_generator.state != state for generator, state in first_states):
             self._note_draw()
+
+    @contextlib.contextmanager
+    def _observe_entropy(self, is_of_app: Callable[[str, str], bool]) -> Iterator[None]:
+        """Count only the app's own generators, because libraries create some for names and retries."""
+
+        def check(caller: types.FrameType) -> None:
+            while caller.f_back is not None and caller.f_globals.get("__name__") == random.__name__:
+                caller = caller.f_back
+            source = caller.f_code.co_filename
+            if is_of_app(caller.f_globals.get("__name__", ""), source) and not _SEEDED_RANDOM_STATE.search(
+                linecache.getline(source, caller.f_lineno)
+            ):
+                self._note_draw()
+
+        def seed(original: Callable[..., None], generator: object, *arguments: Any, **options: Any) -> None:
+            if not _has_seed(*arguments, **options):
+                check(sys._getframe(2))  # frame 1 belongs to the stand-in
+            original(generator, *arguments, **options)
+
+        def fetch_entropy(original: Callable[[int], int], bits: int) -> int:
+            check(sys._getframe(2))
+            return original(bits)
+
+        with contextlib.ExitStack() as stack:
+            stack.enter_context(stand_ins.wrapping(random.Random, "seed", seed))
+            if hasattr(np.random.bit_generator, "randbits"):  # the name is not part of numpy's API
+                stack.enter_context(stand_ins.wrapping(np.random.bit_generator, "randbits", fetch_entropy))
+            yield
 
     @contextlib.contextmanager
     def _observe_torch(self) -> Iterator[None]:

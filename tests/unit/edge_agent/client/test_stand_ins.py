@@ -31,7 +31,10 @@ FUNCTIONS = [
 
 
 def import_while_loading(directory: pathlib.Path, name: str):
-    with load_watch.LoadWatch(directory).observing(), unseeded_draws.UnseededDraws().observing():
+    with (
+        load_watch.LoadWatch(directory).observing(),
+        unseeded_draws.UnseededDraws().observing(lambda *_: True),
+    ):
         return pkgutil.resolve_name(name)
 
 
@@ -84,7 +87,7 @@ def test_a_function_that_the_script_has_replaced_stays_replaced(tmp_path):
     original = os.path.exists
     try:
         with load_watch.LoadWatch(tmp_path).observing():
-            os.path.exists = os.path.lexists
-        assert os.path.exists is os.path.lexists
+            os.path.exists = os.path.ismount
+        assert os.path.exists is os.path.ismount
     finally:
         os.path.exists = original

@@ -1,5 +1,6 @@
 """A script with a large variable may stop only if a second start gives that variable the same value."""
 
+import pathlib
 import pickle
 import random
 import types
@@ -25,6 +26,14 @@ STARTS = [
     "np.random.default_rng().shuffle(order)",
     "np.random.default_rng(0).shuffle(order)",
     "np.random.RandomState(0).shuffle(order)",
+    "np.random.RandomState().shuffle(order)",
+    "np.random.RandomState(seed=None).shuffle(order)",
+    "np.random.Generator(np.random.PCG64()).shuffle(order)",
+    "np.random.Generator(np.random.PCG64(3)).shuffle(order)",
+    "random.Random().shuffle(order)",
+    "random.Random(0).shuffle(order)",
+    "shuffler = random.Random(0); shuffler.seed(); shuffler.shuffle(order)",
+    "import tempfile; tempfile._RandomNameSequence().rng.random()",
     "for_batches = np.random.default_rng()",
     "from numpy.random import default_rng; default_rng(None).shuffle(order)",
     "with share_seed(7): np.random.shuffle(order); random.shuffle(order)",
@@ -45,16 +54,21 @@ def keep_generators():
     np.random.set_state(states[1])
 
 
-def start(code: str) -> tuple[list[int], list[str]]:
+def is_of_app(module: str, file: str) -> bool:
+    return file.endswith("script.py")
+
+
+def start(script: pathlib.Path) -> tuple[list[int], list[str]]:
     """Return the order of the rows, and the variables that prevent a stop."""
+    code = script.read_text()
     random.seed()
     np.random.seed()
     if "torch" in code:
         __import__("torch").seed()
     draws = unseeded_draws.UnseededDraws()
     names = {"np": np, "random": random, "share_seed": script_seeds.share_seed, "order": np.arange(100)}
-    with draws.observing():
-        exec(code, names)
+    with draws.observing(is_of_app):
+        exec(compile(code, str(script), "exec"), names)
     client = types.SimpleNamespace(rows=[names["order"], np.zeros(400_000)])
     return names["order"].tolist(), script_state.ScriptState(client, lambda _: False, draws=draws).lost()
 
@@ -62,15 +76,16 @@ def start(code: str) -> tuple[list[int], list[str]]:
 @pytest.mark.parametrize(
     "code", [*STARTS, *(pytest.param(code, marks=pytest.mark.torch) for code in TORCH_STARTS)]
 )
-def test_a_large_variable_prevents_a_stop_if_the_next_start_changes_it(monkeypatch, code: str) -> None:
+def test_a_large_variable_prevents_a_stop_if_the_next_start_changes_it(monkeypatch, tmp_path, code) -> None:
     monkeypatch.setattr(outside_state, "MAXIMUM_BYTES", 2_000_000)
-    (first_order, lost), (second_order, _) = start(code), start(code)
+    (script := tmp_path / "script.py").write_text(code)
+    (first_order, lost), (second_order, _) = start(script), start(script)
     assert lost == ([] if first_order == second_order else ["self.rows"])
 
 
 def test_the_observation_ends_with_the_load() -> None:
     draws, originals = unseeded_draws.UnseededDraws(), (random.seed, np.random.seed, np.random.default_rng)
-    with draws.observing():
+    with draws.observing(is_of_app):
         imported_by_name = np.random.seed
     np.random.random()
     imported_by_name(1)
@@ -80,7 +95,7 @@ def test_the_observation_ends_with_the_load() -> None:
 
 
 def test_a_function_that_the_script_has_kept_behaves_like_the_original() -> None:
-    with unseeded_draws.UnseededDraws().observing():
+    with unseeded_draws.UnseededDraws().observing(is_of_app):
         default_rng = np.random.default_rng
 
         class Sampler:
