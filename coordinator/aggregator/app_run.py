@@ -181,8 +181,8 @@ class AppRun:
             )
             return ending.describe_app_failure(reasons.TrainingReason.SERVER_APP_EXITED, action, exit_call)
         except BaseException as error:  # a user's app may raise anything; each error becomes one condition
-            # the end of the training caused the app's exception
-            if (ended := self._driver.early_end) is not None:
+            if (ended := self._driver.early_end) is not None:  # that end has caused the app's exception
+                log.warning("server app raised an exception after the training had ended", exc_info=True)
                 return ending.describe_early_end(ended.reason, ended.message, ended.remedy)
             log.exception("server app failed")
             return ending.describe_app_failure(

@@ -6,12 +6,16 @@ import json
 import signal
 
 import pytest
+from flwr.app import Context, Error, Message
 
+from coordinator.aggregator import final_report
 from coordinator.aggregator.journal import database, masked_attempts, schema
+from federation.apps import environment
 from federation.flower.internals import Check
 from federation.system import version
+from federation.telemetry import trace_ids
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import exchange, masked_edges, owned_edge
+from tests.fakes import exchange, masked_edges, otlp, owned_edge
 from tests.loopback.aggregator import wired_aggregator as wired
 from tests.loopback.aggregator.wired_aggregator import Training
 from tests.process import deaths
@@ -34,6 +38,8 @@ def train(grid, rounds, values=2, **options):
 @app.main()
 def main(grid, context):
     """
+WITH_SNAPSHOTS = APP.replace("strategy_utils.aggregate_arrayrecords.__code__", "None")
+"""A code object among an app's variables prevents snapshots."""
 # A fork has imported Flower already, so PYTHONPATH cannot give it another installation.
 ON_ANOTHER_FLOWER = """
 import os, runpy, flwr
@@ -165,3 +171,88 @@ def test_a_crash_after_a_partial_sum_makes_the_round_final_and_stores_its_attemp
     with open_journal(training) as journal:
         attempt = masked_attempts.parse(journal.facts[schema.ATTEMPT])
     assert attempt.step is masked_attempts.Step.SHARES
+
+
+def test_a_server_app_finds_its_declared_files(training: Training) -> None:
+    (files := training.directory / "environment" / environment.FILES).mkdir(parents=True)
+    (files / "labels.txt").write_text("healthy, ill")
+    environment.packages_in(files.parent).mkdir(parents=True)
+    training.environment[environment.VARIABLE] = str(files.parent)
+    training.pack(APP + "print(open('labels.txt').read(), flush=True); train(grid, 1)")
+    training.complete("zurich", "geneva")
+    assert "healthy, ill" in training.read_log()
+
+
+@pytest.mark.slow
+def test_a_server_script_is_found_in_the_apps_directory(training: Training) -> None:
+    training.pack("raise KeyError", '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"')
+    training.start()
+    training.connect("zurich", "geneva")
+    assert "raised KeyError (job.py:1)" in training.wait().message
+
+
+@pytest.mark.slow
+def test_a_round_is_traced_under_the_name_and_the_id_of_its_training(training: Training) -> None:
+    training.pack(APP + "train(grid, 10**6)")  # an export that times out is followed by the next round's
+    with otlp.receiving() as receiver:
+        training.environment["OTEL_EXPORTER_OTLP_ENDPOINT"] = receiver.url
+        training.start()
+        training.connect("zurich", "geneva")
+        training.until(lambda: any(span.name.startswith("round ") for span in receiver.spans))
+        training.process.kill()
+    root = next(span for span in receiver.spans if span.name.startswith("round "))
+    assert root.trace_id.hex() == trace_ids.of_round("u1", int(root.name.removeprefix("round ")))
+    assert f"{exchange.NAMESPACE}/{exchange.NAME}" in str(root.attributes)
+
+
+def test_a_reply_that_is_excluded_for_its_metrics_counts_against_the_quorum(training: Training) -> None:
+    def answer(message: Message, context: Context) -> Message:
+        reply = training.answer(message, context)
+        if context.node_id == exchange.node("geneva"):
+            del reply.content["metrics"]["num-examples"]
+        return reply
+
+    training.pack(APP + "train(grid, 1)")
+    training.spec["clusters"] = {"minimum": 2}
+    training.start()
+    training.connect("zurich", "geneva", answer=answer)
+    assert training.wait().reason == "QuorumLost"
+
+
+@pytest.mark.slow
+def test_a_folder_named_after_the_run_id_allows_snapshots(training: Training) -> None:
+    main = """folder = f"run-{context.run_id}"
+    os.mkdir(folder)
+    train(grid, 3, evaluate_fn=lambda number, _: np.save(f"{folder}/last.npy", number))"""
+    training.pack(WITH_SNAPSHOTS + main)
+    training.environment["HANSE_SNAPSHOT_RULE"] = "rounds=1,replies_bytes=0"
+    training.complete("zurich", "geneva")
+    assert "rounds compacted" in training.read_log()
+
+
+@pytest.mark.slow
+def test_a_restart_before_the_fallback_gives_the_apps_exception(training: Training) -> None:
+    training.pack(WITH_SNAPSHOTS + "train(grid, 3, evaluate_fn=lambda *_: print(os.environ['TOKEN']))")
+    plan = deaths.Plan(training.directory, {"aggregator.spare-counts": 1}, "")
+    training.environment |= plan.environment | {"TOKEN": "t"}
+    training.start()
+    training.connect("zurich", "geneva")
+    assert training.process.wait() == -signal.SIGKILL, training.read_log()
+
+    del training.environment["TOKEN"]
+    training.start()
+
+    assert training.process.wait() not in (0, 1, final_report.REPLAY_FAILED), training.read_log()
+    assert "KeyError: 'TOKEN'" in training.termination_log.read_text()
+
+
+def test_an_apps_exception_after_a_lost_quorum_is_logged_and_leaves_the_reason(training: Training) -> None:
+    def fail(message: Message, context: Context) -> Message:
+        return Message(Error(0, "no rows"), reply_to=message)
+
+    training.pack(APP + "try: train(grid, 1)\n    finally: raise OSError('checkpoint ' + 'not saved')")
+    training.spec["clusters"] = {"minimum": 2}
+    training.start()
+    training.connect("zurich", "geneva", answer=fail)
+    assert training.wait().reason != "ServerAppFailed"
+    assert "OSError: checkpoint not saved" in training.read_log()

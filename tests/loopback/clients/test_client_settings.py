@@ -339,3 +339,28 @@ def test_a_script_that_has_lost_its_generators_reports_it(site: Site) -> None:
     with site.client():
         assert site.fit() == 2
         site.until(lambda: not site.federation.progress.is_exact)
+
+
+@pytest.mark.slow
+def test_a_warning_about_a_device_is_offered_like_the_apps_lines(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (packages := site.directory / "packages").mkdir()
+    (packages / "torch.py").write_text("raise ImportError('no accelerator')")
+    monkeypatch.setenv("PYTHONPATH", str(packages))
+    monkeypatch.setenv(interface.DEVICES_VARIABLE, "amd.com/gpu")
+    site.write_app(APP.replace('print("rows read")', ""))
+    with site.client():
+        site.ask()
+    assert site.edge.lines("output")
+
+
+@pytest.mark.slow
+def test_a_client_whose_app_is_busy_exits_cleanly_when_the_training_ends(site: Site) -> None:
+    site.write_app(APP)
+    with site.client(may_end=True) as process:
+        site.federation.started()
+        site.federation.grid.push_messages([Message(RecordDict(), ZURICH, "query.hangs")])
+        site.until(lambda: any(running.files(site.directory, "hangs")))
+        site.federation.on_loop(lambda: site.federation.driver.close("TrainingEnded", "done"))
+        assert process.wait() == 0

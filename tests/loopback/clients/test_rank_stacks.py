@@ -7,7 +7,7 @@ import signal
 import pytest
 from flwr.app import Message, RecordDict
 
-from edge_agent.client import config
+from federation.telemetry.log_reasons import LogReason
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 from tests.loopback.clients import wired_client as wiring
@@ -53,7 +53,7 @@ def test_the_log_has_the_rank_and_its_stack(
             os.kill(int(mark.readlink().name), signal.SIGSEGV)
         assert process.wait() != 0
     warnings = [
-        json.loads(line) for line in capfd.readouterr().err.splitlines() if config.NEEDS_ATTENTION in line
+        json.loads(line) for line in capfd.readouterr().err.splitlines() if LogReason.NEEDS_ATTENTION in line
     ]
     (stack,) = (warning["exception"] for warning in warnings if "rank 1 " in warning["detail"])
     assert "in read_share" in stack and "in train" in stack
