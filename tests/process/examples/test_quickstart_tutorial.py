@@ -33,8 +33,9 @@ def load_data(number, count, size):
 def train(network, batches):
     for batch in batches:
         torch.nn.functional.cross_entropy(network(batch["img"]), batch["label"]).backward()
+    torch.optim.SGD(network.parameters(), lr=0.01).step()
 """,
-    "client_app.py": """from flwr.app import Message, MetricRecord, RecordDict
+    "client_app.py": """from flwr.app import ArrayRecord, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 from pytorchexample.task import Net, load_data
 from pytorchexample.task import train
@@ -44,9 +45,12 @@ app = ClientApp()
 def answer(message, context):
     partition_id, num_partitions = map(context.node_config.get, ("partition-id", "num-partitions"))
     batches = load_data(partition_id, num_partitions, 64)[0]
-    train(Net(), batches)
+    network = Net()
+    network.load_state_dict(message.content["arrays"].to_torch_state_dict())
+    train(network, batches)
     count = MetricRecord({"num-examples": len(batches.dataset)})
-    return Message(RecordDict({"arrays": message.content["arrays"], "metrics": count}), reply_to=message)
+    trained = ArrayRecord(network.state_dict())
+    return Message(RecordDict({"arrays": trained, "metrics": count}), reply_to=message)
 """,
     "server_app.py": """from flwr.app import ArrayRecord
 from flwr.serverapp import ServerApp, strategy
