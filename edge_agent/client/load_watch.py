@@ -16,6 +16,7 @@ import glob
 import os
 import pathlib
 import sys
+import traceback
 import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
@@ -40,6 +41,8 @@ _STATUS_QUERIES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
 )
 """These count only if they fail, because scripts also print the size of a file that they have overwritten."""
 _REMOVING_EVENTS: Final = ("os.remove", "shutil.rmtree")
+_ARCHIVERS: Final = ("tarfile", "zipfile")
+"""To append, these modules read an archive and then overwrite its end."""
 
 _active: list[LoadWatch] = []
 
@@ -57,9 +60,12 @@ class LoadWatch:
         self._copied: set[str] = set()
         """The files that the script has copied before it overwrote them."""
         self._backups: set[str] = set()
-        """The names to which it has moved a guarded file, as `shelve` does at each commit."""
+        """The names to which it has moved a guarded or read file, as `shelve` does at each commit."""
         self._opened_intact: set[str] = set()
-        self._truncated: set[str] = set()
+        self._branches: dict[tuple[str, range], str] = {}
+        """For each `if not exists(path)` that has run, by its source and lines, the path."""
+        self._truncated: dict[str, set[str | None]] = {}
+        """For each write of a file, the missing path that has led to it, or None if there is none."""
         self._removed: set[str] = set()
 
     def would_remove(self, name: str) -> bool:
@@ -76,7 +82,8 @@ class LoadWatch:
         )
         is_guarded = name in self._guarded and name not in self._copied
         is_intact = name in self._opened_intact and name not in self._truncated
-        return is_listed or is_guarded or is_intact or name in self._backups
+        is_skipped = name in self._truncated and all(map(self._will_exist, self._truncated[name]))
+        return is_listed or is_guarded or is_intact or is_skipped or name in self._backups
 
     def has_resumed_from(self, name: str) -> bool:
         """Whether this load has read an existing file before writing it, other than for a backup copy."""
@@ -99,6 +106,8 @@ class LoadWatch:
         source = caller.f_code.co_filename
         if not self._is_of_app(source) or (name := self._locate(path)) is None:
             return
+        if lines := script_conditions.find_branches(source).get(caller.f_lineno):
+            self._branches[source, lines] = name
         if script_conditions.find(source).get(caller.f_lineno):
             self._removed.add(name)
         elif name not in self._truncated:
@@ -110,7 +119,7 @@ class LoadWatch:
         if name is not None and self._is_of_app(source) and caller.f_lineno in script_conditions.find(source):
             self._listings.setdefault(f"/{glob.escape(name)}/{pattern}", frozenset(self._truncated))
 
-    def on_audit_event(self, event: str, arguments: tuple[Any, ...]) -> None:
+    def on_audit_event(self, event: str, arguments: tuple[Any, ...], caller: types.FrameType) -> None:
         path = arguments[1] if event == "os.rename" else arguments[0]
         if (name := self._locate(path)) is None:
             return
@@ -123,20 +132,44 @@ class LoadWatch:
         elif event == "sqlite3.connect":
             self._opened_intact.add(name)
         elif event == "os.rename":
-            is_backup = self._locate(arguments[0]) in self._guarded
-            (self._backups if is_backup else self._truncated).add(name)
+            self._on_rename(self._locate(arguments[0]), name, caller)
         else:
-            self._on_open(name, path, flags=arguments[2])
+            self._on_open(name, path, arguments[2], caller)
 
-    def _on_open(self, name: str, path: str, flags: int) -> None:
+    def _on_rename(self, old_name: str | None, name: str, caller: types.FrameType) -> None:
+        if old_name in self._read and old_name not in self._truncated:  # a newer backup replaces the older
+            self._read.add(name)
+            self._backups.add(name)
+        elif old_name in self._guarded:
+            self._backups.add(name)
+        else:
+            self._on_truncation(name, caller)
+
+    def _on_open(self, name: str, path: str, flags: int, caller: types.FrameType) -> None:
+        is_writing = flags & (os.O_WRONLY | os.O_RDWR) and caller.f_globals.get("__name__") not in _ARCHIVERS
         if flags & os.O_TRUNC:
-            self._truncated.add(name)
+            self._on_truncation(name, caller)
         elif not flags & os.O_CREAT and not os.path.lexists(path):  # the script may create it after the error
             self._guarded.add(name)
-        elif flags & (os.O_WRONLY | os.O_RDWR):
+        elif is_writing:
             self._opened_intact.add(name)
         elif name not in self._truncated:
             self._read.add(name)
+
+    def _on_truncation(self, name: str, caller: types.FrameType) -> None:
+        causes = (
+            missing
+            for frame, line in traceback.walk_stack(caller)
+            for (source, lines), missing in self._branches.items()
+            if frame.f_code.co_filename == source and line in lines
+        )
+        self._truncated.setdefault(name, set()).add(next(causes, None))
+
+    def _will_exist(self, name: str | None) -> bool:
+        """Whether the next start finds this path, and so skips the branch that has run without it."""
+        return (
+            name is not None and pathlib.Path(self._directory, name).exists() and not self.would_remove(name)
+        )
 
     def _check_source(self, source: str) -> bool:
         return not source.startswith("<") and self._locate(source) is not None
@@ -188,7 +221,7 @@ def _install_audit_hook() -> None:
                 elif event == "pathlib.Path.glob":
                     _active[-1].on_listing(arguments[0], str(arguments[1]), _find_caller_of_glob())
                 else:
-                    _active[-1].on_audit_event(event, arguments)
+                    _active[-1].on_audit_event(event, arguments, sys._getframe(1))
 
     sys.addaudithook(observe)
 

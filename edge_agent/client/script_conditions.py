@@ -21,10 +21,7 @@ def find(source: str) -> dict[int, bool]:
 
     They include an assignment to a variable that a condition tests, unless that `if` removes anything.
     """
-    try:
-        nodes = list(ast.walk(ast.parse(pathlib.Path(source).read_bytes())))
-    except SyntaxError:
-        return {}
+    nodes = _parse(source)
     conditions: dict[int, bool] = {}
     tested: set[str] = set()
     for node in nodes:
@@ -41,8 +38,32 @@ def find(source: str) -> dict[int, bool]:
     return conditions
 
 
-def _list_lines(expression: ast.expr) -> range:
-    return range(expression.lineno, (expression.end_lineno or expression.lineno) + 1)
+@functools.cache
+def find_branches(source: str) -> dict[int, range]:
+    """Return the lines of each `if not question(path): ...` without an `else`, by the question's line."""
+    return {
+        line: _list_lines(node)
+        for node in _parse(source)
+        if isinstance(node, ast.If) and not node.orelse and _is_negated_call(node.test)
+        for line in _list_lines(node.test)
+    }
+
+
+def _parse(source: str) -> list[ast.AST]:
+    try:
+        return list(ast.walk(ast.parse(pathlib.Path(source).read_bytes())))
+    except SyntaxError:
+        return []
+
+
+def _is_negated_call(test: ast.expr) -> bool:
+    return (
+        isinstance(test, ast.UnaryOp) and isinstance(test.op, ast.Not) and isinstance(test.operand, ast.Call)
+    )
+
+
+def _list_lines(node: ast.expr | ast.stmt) -> range:
+    return range(node.lineno, (node.end_lineno or node.lineno) + 1)
 
 
 def _find_removed_paths(nodes: Iterable[ast.AST]) -> Iterator[str]:

@@ -5,6 +5,8 @@ import dbm.dumb
 import os
 import pathlib
 import shelve
+import tarfile
+import zipfile
 
 import pytest
 import structlog
@@ -39,6 +41,20 @@ OVERWRITING = {
     "by a rename of a new temporary file": (
         f"{FOLDER}open('new', 'x').close(); os.replace('new', 'state/n.txt')"
     ),
+    "in a branch, and again after it": (
+        f"{FOLDER}if not isfile('first'): open('first', 'w').close(); {CREATE}\n{CREATE}"
+    ),
+    "while another file stays missing": f"{FOLDER}if not isfile('first'): {CREATE}",
+    "with a file that each start removes": (
+        f"{FOLDER}pathlib.Path('first').unlink(missing_ok=True)\n"
+        f"if not isfile('first'): open('first', 'w').close(); {CREATE}"
+    ),
+    "in both branches": (
+        f"{FOLDER}if not isfile('first'):\n    open('first', 'w').close(); {CREATE}\nelse:\n    {CREATE}"
+    ),
+    "for a second reason": (
+        f"{FOLDER}if not isfile('first') or os.sep:\n    open('first', 'w').close(); {CREATE}"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -72,6 +88,12 @@ SPARING = {
     ),
     "as an archive that grows": FOLDER + "zipfile.ZipFile('state/n.txt', 'a').close()",
     "if nothing was found": f"{FOLDER}found = sorted(glob.glob('state/*.txt'))\nif not found: {CREATE}",
+    "together with a missing file": (
+        f"{FOLDER}if not isfile('first'):\n    open('first', 'w').close()\n    {CREATE}"
+    ),
+    "together with its missing folder": (
+        f"def create(): os.mkdir('state'); {CREATE}\nif not pathlib.Path('state').exists():\n    create()"
+    ),
     "without a link": f"{FOLDER}if not os.path.lexists('state/n.txt'): {CREATE}",
     "touched": FOLDER + "pathlib.Path('state/n.txt').touch()",
     "beside an unchanged file": FOLDER + "pathlib.Path('settings.txt').write_text(str(os.urandom(4)))",
@@ -119,18 +141,39 @@ def test_the_first_start_predicts_what_the_second_one_does(tmp_path, case: str) 
     assert os.path.exists is exists
 
 
-def test_a_shelf_survives_a_restart_and_does_not_prevent_a_stop(tmp_path) -> None:
+@pytest.mark.parametrize("more", ["", "; shelf['seen'] = True"])
+def test_a_shelf_survives_a_restart_and_does_not_prevent_a_stop(tmp_path, more: str) -> None:
     def count(*_) -> int:
         with shelve.Shelf(dbm.dumb.open(str(script.directory / "shelf"))) as shelf:
             shelf["rounds"] += 1
+            shelf["history"] = list(range(300 * shelf["rounds"]))
             return shelf["rounds"]
 
     beginning = "with shelve.Shelf(dbm.dumb.open('shelf')) as shelf: shelf.setdefault('rounds', 0)"
-    script, objections = Script(tmp_path, f"import dbm.dumb, shelve\n{beginning}"), []
+    script, objections = Script(tmp_path, f"import dbm.dumb, shelve\n{beginning}{more}"), []
     for number in (1, 2, 3):
         script.start()
         app = script.files.around(count, lambda: objections.append("lost"), objections.append)
         assert (app(None, None), objections) == (number, [])
+
+
+@pytest.mark.parametrize("mode", ["a", "w"])
+@pytest.mark.parametrize("kind", ["zip", "tar"])
+def test_a_start_that_appends_to_an_archive_loses_nothing(tmp_path, kind: str, mode: str) -> None:
+    opener, add = ("zipfile.ZipFile", "write") if kind == "zip" else ("tarfile.open", "add")
+    beginning = (
+        f"with {opener}('archive', {mode!r}) as archive: archive.{add}('client.py', os.urandom(4).hex())"
+    )
+    script = Script(tmp_path, f"import tarfile\n{beginning}")
+    open_archive = zipfile.ZipFile if kind == "zip" else tarfile.open
+    script.start()
+    with open_archive(script.directory / "archive", "a") as archive:
+        getattr(archive, add)(script.source, "round")
+    script.start()
+    with open_archive(script.directory / "archive") as archive:
+        is_kept = "round" in (archive.namelist() if kind == "zip" else archive.getnames())
+    assert is_kept == (mode == "a")
+    assert script.files.lost == ([] if is_kept else ["archive"])
 
 
 def test_a_loss_that_was_not_predicted_is_reported_and_prevents_further_stops(tmp_path) -> None:
