@@ -55,6 +55,12 @@ OVERWRITING = {
     "for a second reason": (
         f"{FOLDER}if not isfile('first') or os.sep:\n    open('first', 'w').close(); {CREATE}"
     ),
+    "for a second reason, in brackets": (
+        f"{FOLDER}if not (isfile('first') and not os.sep):\n    open('first', 'w').close(); {CREATE}"
+    ),
+    "by a rename of a new file that it has read": (
+        f"{FOLDER}open('new', 'w').close(); open('new').close(); os.replace('new', 'state/n.txt')"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -155,6 +161,18 @@ def test_a_shelf_survives_a_restart_and_does_not_prevent_a_stop(tmp_path, more: 
         script.start()
         app = script.files.around(count, lambda: objections.append("lost"), objections.append)
         assert (app(None, None), objections) == (number, [])
+
+
+def test_a_start_may_replace_a_backup_with_the_file_that_it_has_read(tmp_path) -> None:
+    read = "text = pathlib.Path('state/n.txt').read_text()"
+    resume = "os.replace('state/n.txt', 'old'); pathlib.Path('state/n.txt').write_text(text)"
+    script = Script(tmp_path, f"{FOLDER}if isfile('state/n.txt'): {read}; {resume}")
+    script.start()
+    (script.directory / "old").write_text("the backup of a message")
+    script.answer()
+    script.start()
+    assert (script.directory / "old").read_text() == script.state.read_text() == "the work of a round"
+    assert script.files.lost == []
 
 
 @pytest.mark.parametrize("mode", ["a", "w"])

@@ -55,7 +55,7 @@ def keep_generators():
 
 
 def is_of_app(module: str, file: str) -> bool:
-    return file.endswith("script.py")
+    return module == "script" and file.endswith("script.py")
 
 
 def start(script: pathlib.Path) -> tuple[list[int], list[str]]:
@@ -67,6 +67,7 @@ def start(script: pathlib.Path) -> tuple[list[int], list[str]]:
         __import__("torch").seed()
     draws = unseeded_draws.UnseededDraws()
     names = {"np": np, "random": random, "share_seed": script_seeds.share_seed, "order": np.arange(100)}
+    names["__name__"] = "script"
     with draws.observing(is_of_app):
         exec(compile(code, str(script), "exec"), names)
     client = types.SimpleNamespace(rows=[names["order"], np.zeros(400_000)])
