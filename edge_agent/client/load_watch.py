@@ -42,7 +42,7 @@ _STATUS_QUERIES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
 """These count only if they fail, because scripts also print the size of a file that they have overwritten."""
 _REMOVING_EVENTS: Final = ("os.remove", "shutil.rmtree")
 _ARCHIVERS: Final = ("tarfile", "zipfile")
-"""To append, these modules read an archive and then overwrite its end."""
+"""To append, these modules look for an archive, read it, and then overwrite its end."""
 
 _active: list[LoadWatch] = []
 
@@ -63,9 +63,9 @@ class LoadWatch:
         """The names to which it has moved a guarded or read file, as `shelve` does at each commit."""
         self._opened_intact: set[str] = set()
         self._branches: dict[tuple[str, range], str] = {}
-        """For each `if not exists(path)` that has run, by its source and lines, the path."""
-        self._truncated: dict[str, set[str | None]] = {}
-        """For each write of a file, the missing path that has led to it, or None if there is none."""
+        """For the source and lines of each branch that a missing path has decided, that path."""
+        self._truncated: dict[str, set[frozenset[str]]] = {}
+        """For each write of a file, the missing paths that have led to it."""
         self._removed: set[str] = set()
 
     def would_remove(self, name: str) -> bool:
@@ -82,7 +82,7 @@ class LoadWatch:
         )
         is_guarded = name in self._guarded and name not in self._copied
         is_intact = name in self._opened_intact and name not in self._truncated
-        is_skipped = name in self._truncated and all(map(self._will_exist, self._truncated[name]))
+        is_skipped = name in self._truncated and all(map(self._would_skip, self._truncated[name]))
         return is_listed or is_guarded or is_intact or is_skipped or name in self._backups
 
     def has_resumed_from(self, name: str) -> bool:
@@ -102,13 +102,13 @@ class LoadWatch:
             yield
 
     def on_probe(self, path: object, caller: types.FrameType) -> None:
-        """Count only the app's own questions, because `shutil.copy` also asks before it overwrites."""
+        """Ignore the questions of most libraries, because `shutil.copy` also asks before it overwrites."""
         source = caller.f_code.co_filename
-        if not self._is_of_app(source) or (name := self._locate(path)) is None:
+        is_of_app = self._is_of_app(source)
+        if not (is_of_app or _is_archiver(caller)) or (name := self._locate(path)) is None:
             return
-        if lines := script_conditions.find_branches(source).get(caller.f_lineno):
-            self._branches[source, lines] = name
-        if script_conditions.find(source).get(caller.f_lineno):
+        self._note_branches(name, caller)
+        if is_of_app and script_conditions.find(source).get(caller.f_lineno):
             self._removed.add(name)
         elif name not in self._truncated:
             self._guarded.add(name)
@@ -129,12 +129,22 @@ class LoadWatch:
         elif event == "shutil.copyfile":
             if name not in self._truncated:
                 self._copied.add(name)
+        elif event == "os.mkdir":  # without `exist_ok`, this also asks whether the directory exists
+            self._note_branches(name, caller)
         elif event == "sqlite3.connect":
             self._opened_intact.add(name)
         elif event == "os.rename":
             self._on_rename(self._locate(arguments[0]), name, caller)
         else:
             self._on_open(name, path, arguments[2], caller)
+
+    def _note_branches(self, name: str, caller: types.FrameType) -> None:
+        """Note what depends on the app's current line, if the path that it asks about is missing."""
+        for frame, line in () if self._exists(name) else traceback.walk_stack(caller):
+            if self._is_of_app(source := frame.f_code.co_filename):
+                for lines in script_conditions.find_branches(source).get(line, ()):
+                    self._branches[source, lines] = name
+                return
 
     def _on_rename(self, old_name: str | None, name: str, caller: types.FrameType) -> None:
         if old_name in self._read and old_name not in self._truncated:  # a newer backup replaces the older
@@ -146,30 +156,30 @@ class LoadWatch:
             self._on_truncation(name, caller)
 
     def _on_open(self, name: str, path: str, flags: int, caller: types.FrameType) -> None:
-        is_writing = flags & (os.O_WRONLY | os.O_RDWR) and caller.f_globals.get("__name__") not in _ARCHIVERS
         if flags & os.O_TRUNC:
             self._on_truncation(name, caller)
         elif not flags & os.O_CREAT and not os.path.lexists(path):  # the script may create it after the error
             self._guarded.add(name)
-        elif is_writing:
+        elif flags & (os.O_WRONLY | os.O_RDWR) and not _is_archiver(caller):
             self._opened_intact.add(name)
         elif name not in self._truncated:
             self._read.add(name)
 
     def _on_truncation(self, name: str, caller: types.FrameType) -> None:
-        causes = (
+        causes = frozenset(
             missing
             for frame, line in traceback.walk_stack(caller)
             for (source, lines), missing in self._branches.items()
             if frame.f_code.co_filename == source and line in lines
         )
-        self._truncated.setdefault(name, set()).add(next(causes, None))
+        self._truncated.setdefault(name, set()).add(causes)
 
-    def _will_exist(self, name: str | None) -> bool:
-        """Whether the next start finds this path, and so skips the branch that has run without it."""
-        return (
-            name is not None and pathlib.Path(self._directory, name).exists() and not self.would_remove(name)
-        )
+    def _would_skip(self, causes: frozenset[str]) -> bool:
+        """Whether the next start finds one of the paths whose absence has led to a write."""
+        return any(self._exists(name) and not self.would_remove(name) for name in causes)
+
+    def _exists(self, name: str) -> bool:
+        return os.path.lexists(f"{self._directory}/{name}")
 
     def _check_source(self, source: str) -> bool:
         return not source.startswith("<") and self._locate(source) is not None
@@ -181,6 +191,10 @@ class LoadWatch:
         if resolved == self._directory:
             return "."
         return resolved[len(self._directory) + 1 :] if resolved.startswith(self._directory + os.sep) else None
+
+
+def _is_archiver(caller: types.FrameType) -> bool:
+    return caller.f_globals.get("__name__") in _ARCHIVERS
 
 
 def _observe_probe(probe: Callable[..., object], /, *arguments: Any, **options: Any) -> object:
@@ -205,6 +219,7 @@ def _install_audit_hook() -> None:
         if _active and event in (
             "open",
             "os.listdir",
+            "os.mkdir",
             "os.rename",
             "glob.glob",
             "pathlib.Path.glob",

@@ -7,7 +7,9 @@ only the source shows what the next start will do.
 from __future__ import annotations
 
 import ast
+import collections
 import functools
+import itertools
 import pathlib
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -26,7 +28,7 @@ def find(source: str) -> dict[int, bool]:
     tested: set[str] = set()
     for node in nodes:
         if isinstance(node, ast.If):
-            mentions = [ast.unparse(part) for part in ast.walk(node.test) if isinstance(part, ast.expr)]
+            mentions = _list_mentions(node.test)
             removed = set(_find_removed_paths((*node.body, *node.orelse)))
             # A second question about the file, such as whether it is empty, makes its removal an exception.
             removes = any(mentions.count(path) == 1 for path in removed)
@@ -39,14 +41,29 @@ def find(source: str) -> dict[int, bool]:
 
 
 @functools.cache
-def find_branches(source: str) -> dict[int, range]:
-    """Return the lines of each `if not question(path): ...` without an `else`, by the question's line."""
-    return {
-        line: _list_lines(node)
-        for node in _parse(source)
-        if isinstance(node, ast.If) and not node.orelse and _is_negated_call(node.test)
-        for line in _list_lines(node.test)
-    }
+def find_branches(source: str) -> dict[int, set[range]]:
+    """Return the lines that run or not depending on a condition, by the lines that decide it.
+
+    These are the lines of the `if`, and the rest of its block if it can leave that block early. A `try`
+    that catches `FileExistsError` is decided by its first line.
+    """
+    nodes = _parse(source)
+    branches: dict[int, set[range]] = collections.defaultdict(set)
+    assignments = collections.defaultdict(list)
+    for node in nodes:
+        if isinstance(node, ast.Assign):
+            assignments[ast.unparse(node.targets[0])].append(node.value)
+    for block in nodes:
+        for node in ast.iter_child_nodes(block):
+            if isinstance(node, ast.If):
+                is_leaving = isinstance(node.body[-1], ast.Return | ast.Continue)
+                lines = range(node.lineno, _list_lines(block if is_leaving else node).stop)
+                values = (value for name in _list_mentions(node.test) for value in assignments.get(name, ()))
+                for line in itertools.chain.from_iterable(map(_list_lines, (node.test, *values))):
+                    branches[line].add(lines)
+            elif isinstance(node, ast.Try) and any(map(_expects_existing_path, node.handlers)):
+                branches[node.body[0].lineno].add(range(node.lineno, node.handlers[0].lineno))
+    return dict(branches)
 
 
 def _parse(source: str) -> list[ast.AST]:
@@ -56,14 +73,17 @@ def _parse(source: str) -> list[ast.AST]:
         return []
 
 
-def _is_negated_call(test: ast.expr) -> bool:
-    return (
-        isinstance(test, ast.UnaryOp) and isinstance(test.op, ast.Not) and isinstance(test.operand, ast.Call)
-    )
+def _expects_existing_path(handler: ast.ExceptHandler) -> bool:
+    return handler.type is not None and "FileExistsError" in _list_mentions(handler.type)
 
 
-def _list_lines(node: ast.expr | ast.stmt) -> range:
-    return range(node.lineno, (node.end_lineno or node.lineno) + 1)
+def _list_mentions(test: ast.expr) -> list[str]:
+    return [ast.unparse(part) for part in ast.walk(test) if isinstance(part, ast.expr)]
+
+
+def _list_lines(node: ast.AST) -> range:
+    """A `case` has no position of its own, and counts as empty."""
+    return range(getattr(node, "lineno", 1), getattr(node, "end_lineno", 0) + 1)
 
 
 def _find_removed_paths(nodes: Iterable[ast.AST]) -> Iterator[str]:

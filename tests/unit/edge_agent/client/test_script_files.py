@@ -13,7 +13,7 @@ import structlog
 
 from edge_agent.client import script_files
 
-IMPORTS = "import glob, os, pathlib, shutil, sqlite3, zipfile\nfrom os.path import isfile\n"
+IMPORTS = "import glob, os, pathlib, shutil, sqlite3, tarfile, zipfile\nfrom os.path import isfile\n"
 CREATE = "pathlib.Path('state/n.txt').write_text('0')"
 FOLDER = "os.makedirs('state', exist_ok=True)\n"
 OVERWRITING = {
@@ -49,18 +49,29 @@ OVERWRITING = {
         f"{FOLDER}pathlib.Path('first').unlink(missing_ok=True)\n"
         f"if not isfile('first'): open('first', 'w').close(); {CREATE}"
     ),
-    "in both branches": (
-        f"{FOLDER}if not isfile('first'):\n    open('first', 'w').close(); {CREATE}\nelse:\n    {CREATE}"
-    ),
-    "for a second reason": (
-        f"{FOLDER}if not isfile('first') or os.sep:\n    open('first', 'w').close(); {CREATE}"
-    ),
-    "for a second reason, in brackets": (
-        f"{FOLDER}if not (isfile('first') and not os.sep):\n    open('first', 'w').close(); {CREATE}"
-    ),
     "by a rename of a new file that it has read": (
         f"{FOLDER}open('new', 'w').close(); open('new').close(); os.replace('new', 'state/n.txt')"
     ),
+    "because another file exists": f"{FOLDER}if isfile('client.py'): {CREATE}",
+    "because a folder is no file": f"{FOLDER}if not isfile('state'): {CREATE}",
+    "after a function that returns early": (
+        f"{FOLDER}def mark():\n    if isfile('first'): return\n    open('first', 'w').close()\n"
+        f"mark()\n{CREATE}"
+    ),
+    "after a branch in its function": (
+        f"{FOLDER}def prepare():\n    if not isfile('first'): open('first', 'w').close()\n"
+        f"    {CREATE}\nprepare()"
+    ),
+    "under another flag": (
+        f"{FOLDER}is_new = not isfile('first')\nis_fresh = True\n"
+        f"if is_new: open('first', 'w').close()\nif is_fresh: {CREATE}"
+    ),
+    "from an archive": (
+        "with tarfile.open('../a.tar', 'w') as archive: archive.add('client.py', 'state/n.txt')\n"
+        "with tarfile.open('../a.tar') as archive: archive.extractall(filter='data')"
+    ),
+    "after a new folder": f"try: os.mkdir('state')\nexcept FileExistsError: pass\n{CREATE}",
+    "despite any error": f"try: {FOLDER.strip()}; {CREATE}\nexcept OSError: pass",
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -99,6 +110,23 @@ SPARING = {
     ),
     "together with its missing folder": (
         f"def create(): os.mkdir('state'); {CREATE}\nif not pathlib.Path('state').exists():\n    create()"
+    ),
+    "after an early return": (
+        f"{FOLDER}def prepare():\n    if isfile('first'): return\n    {CREATE}\n"
+        "    open('first', 'w').close()\nprepare()"
+    ),
+    "unless it resumes": (
+        f"{FOLDER}if isfile('first'):\n    pass\nelse:\n    open('first', 'w').close(); {CREATE}"
+    ),
+    "by a flag for another file": (
+        f"{FOLDER}is_new = not isfile('first')\nif is_new:\n    open('first', 'w').close(); {CREATE}"
+    ),
+    "without a reset": (
+        f"{FOLDER}RESET = False\nif RESET or not isfile('first'):\n    open('first', 'w').close(); {CREATE}"
+    ),
+    "in a new folder": f"try: os.mkdir('state'); {CREATE}\nexcept FileExistsError: pass",
+    "in its own new folder": (
+        f"try:\n    pathlib.Path('state').mkdir()\n    {CREATE}\nexcept FileExistsError: pass"
     ),
     "without a link": f"{FOLDER}if not os.path.lexists('state/n.txt'): {CREATE}",
     "touched": FOLDER + "pathlib.Path('state/n.txt').touch()",
@@ -185,17 +213,30 @@ def test_a_start_that_appends_to_an_archive_loses_nothing(tmp_path, kind: str, m
     script = Script(tmp_path, f"import tarfile\n{beginning}")
     open_archive = zipfile.ZipFile if kind == "zip" else tarfile.open
     script.start()
-    with open_archive(script.directory / "archive", "a") as archive:
-        getattr(archive, add)(script.source, "round")
+    endangered = []
+
+    def train(*_) -> None:
+        with open_archive(script.directory / "archive", "a") as archive:
+            getattr(archive, add)(script.source, "round" * 2000)
+
+    script.files.around(train, pytest.fail, endangered.append)(None, None)
     script.start()
     with open_archive(script.directory / "archive") as archive:
-        is_kept = "round" in (archive.namelist() if kind == "zip" else archive.getnames())
+        is_kept = "round" * 2000 in (archive.namelist() if kind == "zip" else archive.getnames())
     assert is_kept == (mode == "a")
-    assert script.files.lost == ([] if is_kept else ["archive"])
+    assert script.files.lost == endangered == ([] if is_kept else ["archive"])
 
 
-def test_a_loss_that_was_not_predicted_is_reported_and_prevents_further_stops(tmp_path) -> None:
-    script = Script(tmp_path, f"{FOLDER}print(isfile('state/n.txt'))\n{CREATE}")
+@pytest.mark.parametrize(
+    "beginning",
+    [
+        f"print(isfile('state/n.txt'))\n{CREATE}",
+        f"if not isfile('first'):\n    open('first', 'w').close(); {CREATE}\nelse:\n    {CREATE}",
+        f"if not isfile('first') or os.sep:\n    open('first', 'w').close(); {CREATE}",
+    ],
+)
+def test_a_loss_that_was_not_predicted_is_reported_and_prevents_further_stops(tmp_path, beginning) -> None:
+    script = Script(tmp_path, FOLDER + beginning)
     script.start()
     assert script.answer() == (False, [])
     script.start()
