@@ -30,6 +30,7 @@ def lab():
 
 def test_first():
     assert pathlib.Path(os.environ["HANSE_TEST_DIST"], "wheel").exists()
+    assert pathlib.Path("build/etcd").exists()
     os.system("echo first >> runs")
 
 
@@ -66,7 +67,7 @@ class Clone:
         for name, tests in self.tests.items():
             plan[name] = parts.Part(name, (sys.executable, "-m", "pytest"), tests)
         (self.root / "runs").write_text("")
-        check = running.Check(plan, record.Record(self.root))
+        check = running.Check(plan, record.Record(self.root), (self.root / "build" / "etcd").touch)
         check.run(names or plan)
         self.summary = check.summarize()
         assert ("has passed the whole check" in self.summary) == check.has_passed(plan)
@@ -134,6 +135,13 @@ def test_ci_with_another_registry_keeps_the_other_results(clone: Clone) -> None:
     assert clone.check() == (True, set())
 
 
+@pytest.mark.slow
+def test_the_programs_of_a_cluster_are_obtained_before_the_tests_that_look_for_them(clone: Clone) -> None:
+    assert clone.check("ci", "dist") == (False, {"ci", "dist"})
+    assert not (clone.root / "build" / "etcd").exists()
+    assert clone.check() == (True, {"first", "second"})
+
+
 def test_the_last_earlier_release_is_the_version_before(tmp_path: Path) -> None:
     """The long training begins on it."""
     _, before, *_ = re.findall(r"(?m)^## (\d\S+)", (promises.ROOT / "CHANGELOG.md").read_text("utf-8"))
@@ -170,7 +178,7 @@ from tools.release_check import parts, record, running
 running.install_signal_handlers()
 running.PROGRESS_SECONDS = 0.1
 plan = {name: parts.Part(name, ("sleep", "3600")) for name in ("ci", "dist")}
-check = running.Check(plan, record.Record(Path.cwd()))
+check = running.Check(plan, record.Record(Path.cwd()), lambda: None)
 try:
     check.run(["ci"])
 except KeyboardInterrupt:

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import argparse
+import functools
 import os
 import shutil
 import subprocess
 import sys
 
+from hanse.lab import programs
 from tools import promises, releasing
 from tools.release_check import parts, record, running
 
@@ -54,6 +56,14 @@ def collect_cases() -> list[promises.Case]:
     return cases
 
 
+def obtain_cluster_programs() -> None:
+    """A test on an API server only looks for its programs, so it would fail until a lab has obtained them."""
+    try:
+        programs.ensure(programs.quickest_minor(), functools.partial(print, flush=True))
+    except programs.ProgramsMissing as error:
+        sys.exit(str(error))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="make release-check", description=__doc__)
     parser.add_argument(
@@ -77,7 +87,7 @@ def main() -> int:
     if any(plan[name].needs_dist for name in names):
         names.add(parts.DIST)
 
-    check = running.Check(plan, commit_record)
+    check = running.Check(plan, commit_record, obtain_cluster_programs)
     running.install_signal_handlers()
     try:
         check.run(names)

@@ -8,7 +8,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from pathlib import Path
 
 from tools.release_check import passed_tests
@@ -20,8 +20,13 @@ POLL_SECONDS = 0.1
 
 
 class Check:
-    def __init__(self, parts: Mapping[str, Part], record: Record) -> None:
+    """obtain_programs: puts the programs of a cluster into the cache. `ci` obtains them itself."""
+
+    def __init__(
+        self, parts: Mapping[str, Part], record: Record, obtain_programs: Callable[[], None]
+    ) -> None:
         self._parts, self._record = parts, record
+        self._obtain_programs = obtain_programs
         self._began = time.monotonic()
         self._running: set[Part] = set()
         self._started: set[Part] = set()
@@ -34,6 +39,8 @@ class Check:
             if self._record.passed_path(self._parts[DIST]).exists():
                 self._print("REGISTRY or dist/ has changed, so the parts that use its files must pass again")
             self._record.forget_dist()
+        if any(self._parts[name].needs_dist for name in names):
+            self._obtain_programs()
         for stage in STAGES:
             self._run_stage([self._parts[name] for name in stage if name in names])
 
