@@ -165,6 +165,7 @@ def test_another_version_resumes_the_journal(name: str, versions, tmp_path: Path
         run = start("simulate", *arguments, "-o", "json", environment=environment, as_installed=bool(commit))
         if number < len(versions):
             run.until((tmp_path / "signals/round-7").exists, "round 7 has begun")
+            run.until(lambda run=run: "round 6" in run.stderr, "the command has seen the rounds")
             run.signal(signal.SIGINT)
             assert run.wait() == 130, run.diagnostics()
             (tmp_path / "signals/round-7").unlink()

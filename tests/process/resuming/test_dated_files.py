@@ -104,6 +104,7 @@ def test_dated_files_survive_a_full_disk_a_crash_and_a_resume(tmp_path, signals,
     (signals / "wait").touch()
     first = start("simulate", write_scenario(tmp_path, signals), "-o", "json", environment=environment)
     first.until((signals / "round-7").exists, "round 7 has begun")
+    first.until(lambda: "round 6" in first.stderr, "the command has seen the rounds")
     first.signal(signal.SIGINT)
     assert first.wait() == 130, first.diagnostics()
     (signals / "wait").unlink()
