@@ -47,6 +47,7 @@ class Owner:
         self._place, self._name, self._protection = place, name, protection
         self._resources = place / "scenario" / "edges" / name
         self._resources.mkdir(parents=True)
+        self._log = place / "logs" / f"{name}.log"
         self.state = place / f"{name}-state"
         self._offer("cardiology", ROWS[name], protection.dataset)
         self._offer("oncology", ROWS[name], {})
@@ -73,6 +74,19 @@ class Owner:
         protected["apps"] = {"digests": [bundle.pack(self._place / "scenario/app").digest]}
         self._put("policy", federations.policy([{**protected, **self._protection.rule, **changes}, plain]))
 
+    async def restore_rule(self) -> None:
+        """Restore the rule after a failure. An earlier retry would still meet the rule that has caused it."""
+        (gate_log,) = self.state.rglob("gate.log")
+
+        def is_route_closed() -> bool:
+            text = gate_log.read_text()
+            return text.rfind("route closed") > text.rfind("route opened")
+
+        await waiting.until_async(is_route_closed)
+        reads_before = self._log.read_text().count("manifests read")
+        self.allow()
+        await waiting.until_async(lambda: self._log.read_text().count("manifests read") > reads_before)
+
     def trust(self, owners: Mapping[str, Owner]) -> None:
         keys = {
             name: gate_key.fingerprint(owner.state / "gate")
@@ -98,7 +112,7 @@ class Owner:
         (self._resources / "halt.yaml").unlink()
 
     def kill_gate(self) -> None:
-        lines = (self._place / "logs" / f"{self._name}.log").read_text().splitlines()
+        lines = self._log.read_text().splitlines()
         started = [json.loads(line) for line in lines if "gate started" in line]
         os.kill(started[-1]["pid"], signal.SIGKILL)
 

@@ -170,7 +170,7 @@ async def test_a_masked_round_is_repeated_until_its_sum_is_unmasked(tmp_path: Pa
         await team.wait_for_phase("Failed")
         for name in ("north", "south"):
             await team.wait_for_exit(f"{name}-2", 9)
-            owners[name].allow()
+            await owners[name].restore_rule()
         team.clear("*-2.waits")
         await team.retry()
 

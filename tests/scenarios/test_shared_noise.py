@@ -47,7 +47,7 @@ async def test_a_training_completes_after_a_withdrawn_consent_and_a_retry(tmp_pa
         owners["north"].allow(release=RELEASE | {"maximumReplies": 1})
         await team.wait_for_phase("Failed")
         await team.wait_for_exit("north-2", 9)
-        owners["north"].allow()
+        await owners["north"].restore_rule()
         team.clear("north-2.waits")
         await team.retry()
         await team.wait_for_phase("Completed")
