@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import argparse
-import functools
 import os
 import shutil
 import subprocess
 import sys
 
 from hanse.lab import programs
-from tools import promises, releasing
+from tools import promises, releasing, run_tests
 from tools.release_check import parts, record, running
 
 DEFAULT_REGISTRY = "registry.test/hanse"
@@ -58,10 +57,8 @@ def collect_cases() -> list[promises.Case]:
 
 def obtain_cluster_programs() -> None:
     """A test on an API server only looks for its programs, so it would fail until a lab has obtained them."""
-    try:
-        programs.ensure(programs.quickest_minor(), functools.partial(print, flush=True))
-    except programs.ProgramsMissing as error:
-        sys.exit(str(error))
+    if status := run_tests.make_programs([programs.quickest_minor()], sys.stdout).status:
+        sys.exit(status)
 
 
 def main() -> int:

@@ -39,10 +39,11 @@ class Check:
             if self._record.passed_path(self._parts[DIST]).exists():
                 self._print("REGISTRY or dist/ has changed, so the parts that use its files must pass again")
             self._record.forget_dist()
-        if any(self._parts[name].needs_dist for name in names):
-            self._obtain_programs()
         for stage in STAGES:
-            self._run_stage([self._parts[name] for name in stage if name in names])
+            chosen = [self._parts[name] for name in stage if name in names]
+            if any(part.needs_dist for part in chosen):
+                self._obtain_programs()
+            self._run_stage(chosen)
 
     def has_passed(self, names: Collection[str]) -> bool:
         return all(self._record.has_passed(self._parts[name]) for name in names)
