@@ -8,23 +8,22 @@ later start has really created.
 
 from __future__ import annotations
 
+import ast
 import contextlib
+import functools
+import itertools
 import linecache
 import pickle
 import random
-import re
 import sys
 import types
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from typing import Any
 
 import numpy as np
 
 from edge_agent.client import stand_ins
 from federation.system import import_hooks
-
-_SEEDED_RANDOM_STATE: Final = re.compile(r"RandomState\((?!\)|(seed=)?None\))")
-"""`RandomState` fetches entropy even if it then applies a seed, so only the source shows the difference."""
 
 
 class UnseededDraws:
@@ -91,10 +90,8 @@ class UnseededDraws:
         def check(caller: types.FrameType) -> None:
             while caller.f_back is not None and caller.f_globals.get("__name__") == random.__name__:
                 caller = caller.f_back
-            source = caller.f_code.co_filename
-            if is_of_app(caller.f_globals.get("__name__", ""), source) and not _SEEDED_RANDOM_STATE.search(
-                linecache.getline(source, caller.f_lineno)
-            ):
+            module, code = caller.f_globals.get("__name__", ""), caller.f_code
+            if is_of_app(module, code.co_filename) and not _calls_seeded_random_state(code, caller.f_lasti):
                 self._note_draw()
 
         def seed(original: Callable[..., None], generator: object, *arguments: Any, **options: Any) -> None:
@@ -124,6 +121,25 @@ class UnseededDraws:
         if first_states:
             (first_seed, first_state), (seed, state) = first_states[0], read_state()
             self.affects_tensors |= seed == first_seed and state != first_state
+
+
+@functools.lru_cache(maxsize=256)
+def _calls_seeded_random_state(code: types.CodeType, offset: int) -> bool:
+    """`RandomState` fetches entropy even if it has a seed, so only the source shows the difference."""
+    first_line, last_line, start, end = next(itertools.islice(code.co_positions(), offset // 2, None))
+    assert first_line is not None  # only Python's own bookkeeping has no lines
+    assert last_line is not None
+    lines = [
+        linecache.getline(code.co_filename, number).encode() for number in range(first_line, last_line + 1)
+    ]
+    lines[-1] = lines[-1][:end]
+    try:
+        call = ast.parse(b"(%b)" % b"".join(lines)[start:], mode="eval").body
+    except SyntaxError:  # the file has changed, or Python keeps no columns
+        return False
+    if not isinstance(call, ast.Call) or not ast.unparse(call.func).endswith("RandomState"):
+        return False
+    return any(ast.unparse(seed) != "None" for seed in (*call.args, *(word.value for word in call.keywords)))
 
 
 def _has_seed(*arguments: object, **options: object) -> bool:

@@ -28,7 +28,15 @@ STARTS = [
     "np.random.RandomState(0).shuffle(order)",
     "np.random.RandomState().shuffle(order)",
     "np.random.RandomState(seed=None).shuffle(order)",
+    "np.random.RandomState(\n).shuffle(order)",
+    "np.random.RandomState(  # für alle\n    seed = None,\n).shuffle(order)",
+    "größe = 1; np.random.RandomState(\n    größe\n).shuffle(order)",
+    "(np.random\n    .RandomState(seed=0)\n    .shuffle(order))",
+    "np.random.RandomState(np.random.PCG64()).shuffle(order)",
+    "np.random.RandomState(0); random.Random().shuffle(order)",
+    "for seed in range(100): np.random.RandomState(seed).shuffle(order)",
     "np.random.Generator(np.random.PCG64()).shuffle(order)",
+    "seed = None; np.random.Generator(np.random.PCG64(seed)).shuffle(order)",
     "np.random.Generator(np.random.PCG64(3)).shuffle(order)",
     "random.Random().shuffle(order)",
     "random.Random(0).shuffle(order)",
@@ -60,7 +68,7 @@ def is_of_app(module: str, file: str) -> bool:
 
 def start(script: pathlib.Path) -> tuple[list[int], list[str]]:
     """Return the order of the rows, and the variables that prevent a stop."""
-    code = script.read_text()
+    code = script.read_text("utf-8")
     random.seed()
     np.random.seed()
     if "torch" in code:
@@ -79,9 +87,19 @@ def start(script: pathlib.Path) -> tuple[list[int], list[str]]:
 )
 def test_a_large_variable_prevents_a_stop_if_the_next_start_changes_it(monkeypatch, tmp_path, code) -> None:
     monkeypatch.setattr(outside_state, "MAXIMUM_BYTES", 2_000_000)
-    (script := tmp_path / "script.py").write_text(code)
+    (script := tmp_path / "script.py").write_text(code, "utf-8")
     (first_order, lost), (second_order, _) = start(script), start(script)
     assert lost == ([] if first_order == second_order else ["self.rows"])
+
+
+@pytest.mark.parametrize("source", ["", "def edited(:"])
+def test_a_random_state_counts_as_unseeded_if_its_call_cannot_be_read(tmp_path, source) -> None:
+    (script := tmp_path / "script.py").write_text(source)
+    draws = unseeded_draws.UnseededDraws()
+    code = compile(f"np.random.RandomState(); case = {source!r}", str(script), "exec")
+    with draws.observing(is_of_app):
+        exec(code, {"np": np, "__name__": "script"})
+    assert draws.affects_arrays
 
 
 def test_the_observation_ends_with_the_load() -> None:
