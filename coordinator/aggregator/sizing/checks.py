@@ -20,7 +20,7 @@ Reason = reasons.TrainingReason
 MIB, GIB = 2**20, 2**30
 
 PROCESS_BYTES = 140_000_000
-AGGREGATOR_MODELS, CLIENT_MODELS = 1.3, 2.5
+AGGREGATOR_MODELS, CLIENT_MODELS = 1.5, 2.7
 """The memory of a process, and what a model adds to it, from the benchmark `memory`."""
 FEDOPT_MODELS = 14
 """The aggregator's memory under Flower's FedAdam, in models of float32."""

@@ -79,8 +79,8 @@ def test_7b_parameters_fit_by_the_settings_of_the_manual() -> None:
     raised = checks.Limits(
         message=30 * GB,
         update=30 * GB,
-        server_memory=36 * GIB,
-        clients=(checks.ClientLimit(66 * GIB),),
+        server_memory=40 * GIB,
+        clients=(checks.ClientLimit(71 * GIB),),
         work_directory=110 * GIB,
     )
     assert describe(raised, **model, free_bytes=320 * GIB, has_finished_round=True) == ""
