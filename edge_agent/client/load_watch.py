@@ -16,12 +16,11 @@ import glob
 import os
 import pathlib
 import sys
-import traceback
 import types
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
-from edge_agent.client import script_conditions, stand_ins
+from edge_agent.client import load_questions, script_conditions, stand_ins
 
 _PROBES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
     (glob, "glob"),
@@ -41,6 +40,20 @@ _STATUS_QUERIES: Final[tuple[tuple[types.ModuleType | type, str], ...]] = (
 )
 """These count only if they fail, because scripts also print the size of a file that they have overwritten."""
 _REMOVING_EVENTS: Final = ("os.remove", "shutil.rmtree")
+_EVENTS: Final = frozenset(
+    (
+        *("open", "os.mkdir", "os.rename", "shutil.copyfile", "sqlite3.connect", *_REMOVING_EVENTS),
+        *("os.listdir", "os.scandir", "glob.glob", "pathlib.Path.glob", "pathlib.Path.rglob"),
+    )
+)
+_INNER_MODULES: Final = (
+    __name__,
+    load_questions.__name__,
+    glob.__name__,
+    pathlib.Path.glob.__module__,
+    "genericpath",
+)
+"""Their questions are Hanse's own, or parts of one that is already observed."""
 _ARCHIVERS: Final = ("tarfile", "zipfile")
 """To append, these modules look for an archive, read it, and then overwrite its end."""
 
@@ -62,10 +75,9 @@ class LoadWatch:
         self._backups: set[str] = set()
         """The names to which it has moved a guarded or read file, as `shelve` does at each commit."""
         self._opened_intact: set[str] = set()
-        self._branches: dict[tuple[str, range], str] = {}
-        """For the source and lines of each branch that a missing path has decided, that path."""
-        self._truncated: dict[str, set[frozenset[str]]] = {}
-        """For each write of a file, the missing paths that have led to it."""
+        self._questions = load_questions.Questions(self._directory, self._is_of_app)
+        self._truncated: dict[str, set[frozenset[load_questions.Question]]] = {}
+        """For each write of a file, the questions that have led to it."""
         self._removed: set[str] = set()
 
     def would_remove(self, name: str) -> bool:
@@ -102,22 +114,26 @@ class LoadWatch:
             yield
 
     def on_probe(self, path: object, caller: types.FrameType) -> None:
-        """Ignore the questions of most libraries, because `shutil.copy` also asks before it overwrites."""
+        """A library's question rarely guards a file, because `shutil.copy` also asks before it overwrites."""
+        if caller.f_globals.get("__name__") in _INNER_MODULES or (name := self._locate(path)) is None:
+            return
+        self._questions.on_probe(name, caller)
         source = caller.f_code.co_filename
         is_of_app = self._is_of_app(source)
-        if not (is_of_app or _is_archiver(caller)) or (name := self._locate(path)) is None:
-            return
-        self._note_branches(name, caller)
         if is_of_app and script_conditions.find(source).get(caller.f_lineno):
             self._removed.add(name)
-        elif name not in self._truncated:
+        elif (is_of_app or _is_archiver(caller)) and name not in self._truncated:
             self._guarded.add(name)
 
     def on_listing(self, path: object, pattern: str, caller: types.FrameType) -> None:
         """Count a listing in a condition as a question about each match. One in a loop is often a cleanup."""
-        name, source = self._locate(path or "."), caller.f_code.co_filename
-        if name is not None and self._is_of_app(source) and caller.f_lineno in script_conditions.find(source):
-            self._listings.setdefault(f"/{glob.escape(name)}/{pattern}", frozenset(self._truncated))
+        source = caller.f_code.co_filename
+        if not self._is_of_app(source) or (name := self._locate(path or ".")) is None:
+            return
+        pattern = f"{glob.escape(name)}/{pattern}"
+        self._questions.on_search(pattern, caller)
+        if caller.f_lineno in script_conditions.find(source):
+            self._listings.setdefault(f"/{pattern}", frozenset(self._truncated))
 
     def on_audit_event(self, event: str, arguments: tuple[Any, ...], caller: types.FrameType) -> None:
         path = arguments[1] if event == "os.rename" else arguments[0]
@@ -129,22 +145,14 @@ class LoadWatch:
         elif event == "shutil.copyfile":
             if name not in self._truncated:
                 self._copied.add(name)
-        elif event == "os.mkdir":  # without `exist_ok`, this also asks whether the directory exists
-            self._note_branches(name, caller)
+        elif event == "os.mkdir":
+            self._questions.on_mkdir(name, caller)
         elif event == "sqlite3.connect":
             self._opened_intact.add(name)
         elif event == "os.rename":
             self._on_rename(self._locate(arguments[0]), name, caller)
         else:
             self._on_open(name, path, arguments[2], caller)
-
-    def _note_branches(self, name: str, caller: types.FrameType) -> None:
-        """Note what depends on the app's current line, if the path that it asks about is missing."""
-        for frame, line in () if self._exists(name) else traceback.walk_stack(caller):
-            if self._is_of_app(source := frame.f_code.co_filename):
-                for lines in script_conditions.find_branches(source).get(line, ()):
-                    self._branches[source, lines] = name
-                return
 
     def _on_rename(self, old_name: str | None, name: str, caller: types.FrameType) -> None:
         if old_name in self._read and old_name not in self._truncated:  # a newer backup replaces the older
@@ -160,26 +168,23 @@ class LoadWatch:
             self._on_truncation(name, caller)
         elif not flags & os.O_CREAT and not os.path.lexists(path):  # the script may create it after the error
             self._guarded.add(name)
+            self._questions.on_probe(name, caller)
         elif flags & (os.O_WRONLY | os.O_RDWR) and not _is_archiver(caller):
             self._opened_intact.add(name)
         elif name not in self._truncated:
             self._read.add(name)
 
     def _on_truncation(self, name: str, caller: types.FrameType) -> None:
-        causes = frozenset(
-            missing
-            for frame, line in traceback.walk_stack(caller)
-            for (source, lines), missing in self._branches.items()
-            if frame.f_code.co_filename == source and line in lines
+        self._truncated.setdefault(name, set()).add(self._questions.find_causes(caller))
+        self._questions.on_creation(name, caller)
+
+    def _would_skip(self, causes: frozenset[load_questions.Question]) -> bool:
+        """Whether the next start finds a path whose absence has led to a write."""
+        return any(
+            not self.would_remove(name)
+            for cause in causes
+            for name in self._questions.list_new_matches(cause)
         )
-        self._truncated.setdefault(name, set()).add(causes)
-
-    def _would_skip(self, causes: frozenset[str]) -> bool:
-        """Whether the next start finds one of the paths whose absence has led to a write."""
-        return any(self._exists(name) and not self.would_remove(name) for name in causes)
-
-    def _exists(self, name: str) -> bool:
-        return os.path.lexists(f"{self._directory}/{name}")
 
     def _check_source(self, source: str) -> bool:
         return not source.startswith("<") and self._locate(source) is not None
@@ -216,29 +221,30 @@ def _observe_status_query(query: Callable[..., object], /, *arguments: Any, **op
 @functools.cache
 def _install_audit_hook() -> None:
     def observe(event: str, arguments: tuple[Any, ...]) -> None:
-        if _active and event in (
-            "open",
-            "os.listdir",
-            "os.mkdir",
-            "os.rename",
-            "glob.glob",
-            "pathlib.Path.glob",
-            "shutil.copyfile",
-            "sqlite3.connect",
-            *_REMOVING_EVENTS,
-        ):
+        if _active and event in _EVENTS:
             with contextlib.suppress(OSError, ValueError):  # the script's own call reports a bad path
-                if event == "os.listdir":
-                    _active[-1].on_listing(arguments[0], "*", sys._getframe(1))
-                elif event == "glob.glob":
-                    directory, pattern = os.path.split(os.fsdecode(arguments[0]))
-                    _active[-1].on_listing(directory, pattern, _find_caller_of_glob())
-                elif event == "pathlib.Path.glob":
-                    _active[-1].on_listing(arguments[0], str(arguments[1]), _find_caller_of_glob())
-                else:
-                    _active[-1].on_audit_event(event, arguments, sys._getframe(1))
+                _pass_on(event, arguments, sys._getframe(1))
 
     sys.addaudithook(observe)
+
+
+def _pass_on(event: str, arguments: tuple[Any, ...], caller: types.FrameType) -> None:
+    watch = _active[-1]
+    if event in ("os.listdir", "os.scandir"):
+        is_iterdir = caller.f_code is pathlib.Path.iterdir.__code__
+        watch.on_listing(arguments[0], "*", (is_iterdir and caller.f_back) or caller)
+    elif event == "glob.glob":
+        directory, pattern = os.path.split(os.fsdecode(arguments[0]))
+        while glob.escape(directory) != directory:
+            directory, folder = os.path.split(directory)
+            pattern = f"{folder}/{pattern}"
+        watch.on_listing(directory, pattern, _find_caller_of_glob())
+    elif event == "pathlib.Path.glob":
+        watch.on_listing(arguments[0], str(arguments[1]), _find_caller_of_glob())
+    elif event == "pathlib.Path.rglob":
+        watch.on_listing(arguments[0], f"**/{arguments[1]}", _find_caller_of_glob())
+    else:
+        watch.on_audit_event(event, arguments, caller)
 
 
 def _find_caller_of_glob() -> types.FrameType:

@@ -7,9 +7,7 @@ only the source shows what the next start will do.
 from __future__ import annotations
 
 import ast
-import collections
 import functools
-import itertools
 import pathlib
 from collections.abc import Iterable, Iterator
 from typing import Final
@@ -23,65 +21,35 @@ def find(source: str) -> dict[int, bool]:
 
     They include an assignment to a variable that a condition tests, unless that `if` removes anything.
     """
-    nodes = _parse(source)
+    nodes = parse(source)
     conditions: dict[int, bool] = {}
     tested: set[str] = set()
     for node in nodes:
         if isinstance(node, ast.If):
-            mentions = _list_mentions(node.test)
+            mentions = list_mentions(node.test)
             removed = set(_find_removed_paths((*node.body, *node.orelse)))
             # A second question about the file, such as whether it is empty, makes its removal an exception.
             removes = any(mentions.count(path) == 1 for path in removed)
-            conditions |= dict.fromkeys(_list_lines(node.test), removes)
+            conditions |= dict.fromkeys(list_lines(node.test), removes)
             tested.update(() if removed else mentions)
     for node in nodes:
         if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) in tested:
-            conditions = dict.fromkeys(_list_lines(node.value), False) | conditions
+            conditions = dict.fromkeys(list_lines(node.value), False) | conditions
     return conditions
 
 
-@functools.cache
-def find_branches(source: str) -> dict[int, set[range]]:
-    """Return the lines that run or not depending on a condition, by the lines that decide it.
-
-    These are the lines of the `if`, and the rest of its block if it can leave that block early. A `try`
-    that catches `FileExistsError` is decided by its first line.
-    """
-    nodes = _parse(source)
-    branches: dict[int, set[range]] = collections.defaultdict(set)
-    assignments = collections.defaultdict(list)
-    for node in nodes:
-        if isinstance(node, ast.Assign):
-            assignments[ast.unparse(node.targets[0])].append(node.value)
-    for block in nodes:
-        for node in ast.iter_child_nodes(block):
-            if isinstance(node, ast.If):
-                is_leaving = isinstance(node.body[-1], ast.Return | ast.Continue)
-                lines = range(node.lineno, _list_lines(block if is_leaving else node).stop)
-                values = (value for name in _list_mentions(node.test) for value in assignments.get(name, ()))
-                for line in itertools.chain.from_iterable(map(_list_lines, (node.test, *values))):
-                    branches[line].add(lines)
-            elif isinstance(node, ast.Try) and any(map(_expects_existing_path, node.handlers)):
-                branches[node.body[0].lineno].add(range(node.lineno, node.handlers[0].lineno))
-    return dict(branches)
-
-
-def _parse(source: str) -> list[ast.AST]:
+def parse(source: str) -> list[ast.AST]:
     try:
         return list(ast.walk(ast.parse(pathlib.Path(source).read_bytes())))
     except SyntaxError:
         return []
 
 
-def _expects_existing_path(handler: ast.ExceptHandler) -> bool:
-    return handler.type is not None and "FileExistsError" in _list_mentions(handler.type)
-
-
-def _list_mentions(test: ast.expr) -> list[str]:
+def list_mentions(test: ast.expr) -> list[str]:
     return [ast.unparse(part) for part in ast.walk(test) if isinstance(part, ast.expr)]
 
 
-def _list_lines(node: ast.AST) -> range:
+def list_lines(node: ast.AST) -> range:
     """A `case` has no position of its own, and counts as empty."""
     return range(getattr(node, "lineno", 1), getattr(node, "end_lineno", 0) + 1)
 

@@ -16,6 +16,8 @@ from edge_agent.client import script_files
 IMPORTS = "import glob, os, pathlib, shutil, sqlite3, tarfile, zipfile\nfrom os.path import isfile\n"
 CREATE = "pathlib.Path('state/n.txt').write_text('0')"
 FOLDER = "os.makedirs('state', exist_ok=True)\n"
+BOTH = f"open('first', 'w').close(); {CREATE}"
+CACHE = "def load():\n    if not isfile('first'):\n        open('first', 'w').close()\n    return [1]\n"
 OVERWRITING = {
     "always": FOLDER + CREATE,
     "after a question about its folder": f"if not os.path.exists('state'): os.mkdir('state')\n{CREATE}",
@@ -72,6 +74,36 @@ OVERWRITING = {
     ),
     "after a new folder": f"try: os.mkdir('state')\nexcept FileExistsError: pass\n{CREATE}",
     "despite any error": f"try: {FOLDER.strip()}; {CREATE}\nexcept OSError: pass",
+    "after a function that fills its own cache": (
+        f"{FOLDER}{CACHE}def main():\n    rows = load()\n    if not rows:\n        return\n"
+        f"    {CREATE}\nmain()"
+    ),
+    "after a function that creates its own folder": (
+        "def prepare():\n    if not os.path.isdir('state'):\n        os.mkdir('state')\n    return True\n"
+        f"if prepare():\n    {CREATE}"
+    ),
+    "in the function that a condition calls": (
+        f"{FOLDER}def prepare():\n    isfile('first'); {CREATE}\nif prepare():\n    pass\n"
+        "open('first', 'w').close()"
+    ),
+    "in a main function": (
+        f"{FOLDER}def main():\n    isfile('first'); {CREATE}\nif __name__ != 'library': main()\n"
+        "open('first', 'w').close()"
+    ),
+    "after a handler": (
+        f"{FOLDER}try: open('first').close()\nexcept OSError:\n    open('first', 'w').close()\n{CREATE}"
+    ),
+    "in a try that has asked": f"{FOLDER}try:\n    isfile('first')\n    {BOTH}\nexcept OSError:\n    pass",
+    "finally": f"{FOLDER}try: open('first').close()\nexcept OSError: pass\nfinally: {BOTH}",
+    "because a search has found files": f"{FOLDER}if glob.glob('*.py'): {BOTH}",
+    "while a folder stays empty": f"{FOLDER}os.makedirs('a', exist_ok=True)\nif not os.listdir('a'): {BOTH}",
+    "if an import fails": (
+        f"{FOLDER}pathlib.Path('part.py').write_text('import missing_part')\nimport sys\n"
+        "sys.dont_write_bytecode, before = False, sys.dont_write_bytecode\n"
+        "from importlib.machinery import SourceFileLoader\n"
+        f"try: exec(SourceFileLoader('part', 'part.py').get_code('part'))\nexcept ImportError: {CREATE}\n"
+        "sys.dont_write_bytecode = before"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -128,6 +160,44 @@ SPARING = {
     "in its own new folder": (
         f"try:\n    pathlib.Path('state').mkdir()\n    {CREATE}\nexcept FileExistsError: pass"
     ),
+    "if a function finds another file missing": (
+        f"{FOLDER}def has_state():\n    return isfile('first')\nif not has_state():\n    {BOTH}"
+    ),
+    "if a function has loaded nothing": (
+        f"{FOLDER}def load():\n    try: return open('first').close(), 1\n    except OSError: return None, 0\n"
+        f"state, number = load()\nif not number:\n    {BOTH}"
+    ),
+    "if its folder is empty": f"{FOLDER}if not any(pathlib.Path('state').iterdir()): {CREATE}",
+    "if a scan finds nothing": f"{FOLDER}if not list(os.scandir('state')): {CREATE}",
+    "after a folder was new": f"try: os.mkdir('state')\nexcept FileExistsError: pass\nelse: {CREATE}",
+    "unless its folder exists": (
+        f"def prepare():\n    try: os.mkdir('state')\n    except FileExistsError: return\n"
+        f"    {CREATE}\nprepare()"
+    ),
+    "after an error about another file": f"{FOLDER}try: open('first').close()\nexcept OSError:\n    {BOTH}",
+    "after numpy has missed a table": (
+        f"import numpy\n{FOLDER}try: numpy.loadtxt('first')\nexcept OSError:\n"
+        f"    numpy.savetxt('first', [1]); {CREATE}"
+    ),
+    "unless a try returns": (
+        f"{FOLDER}def load():\n    try: return open('first').close()\n    except OSError: pass\n"
+        f"    {BOTH}\nload()"
+    ),
+    "if a search misses another file": f"{FOLDER}found = glob.glob('fi*')\nif not found:\n    {BOTH}",
+    "if a search of all folders is empty": f"{FOLDER}if not list(pathlib.Path().rglob('first')): {BOTH}",
+    "if a search of some folders is empty": f"{FOLDER}if not glob.glob('st*/*.txt'): {BOTH}",
+    "if another file is not listed": f"{FOLDER}if 'first' not in os.listdir():\n    {BOTH}",
+    "without a latest file": f"{FOLDER}try: max(glob.glob('fi*'))\nexcept ValueError:\n    {BOTH}",
+    "by a derived variable": (
+        f"{FOLDER}found = glob.glob('fi*')\nlatest: str = max(found, default='')\nif not latest:\n    {BOTH}"
+    ),
+    "by a flag that a branch sets": (
+        f"{FOLDER}is_new = True\nif isfile('first'):\n    is_new = False\nif is_new:\n    {BOTH}"
+    ),
+    "in a conditional expression": (
+        f"{FOLDER}def create(): {BOTH}\nstate = 1 if isfile('first') else create()"
+    ),
+    "after an or": f"{FOLDER}def create(): {BOTH}\nstate = isfile('first') or create()",
     "without a link": f"{FOLDER}if not os.path.lexists('state/n.txt'): {CREATE}",
     "touched": FOLDER + "pathlib.Path('state/n.txt').touch()",
     "beside an unchanged file": FOLDER + "pathlib.Path('settings.txt').write_text(str(os.urandom(4)))",

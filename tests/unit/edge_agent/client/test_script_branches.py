@@ -1,6 +1,6 @@
 """Which lines of a script depend on a condition."""
 
-from edge_agent.client import script_conditions
+from edge_agent.client import script_branches
 
 SCRIPT = """\
 is_new = not exists("a")
@@ -24,9 +24,11 @@ except OSError:
 
 def test_each_question_has_the_lines_that_depend_on_it(tmp_path) -> None:
     (source := tmp_path / "client.py").write_text(SCRIPT)
-    assert script_conditions.find_branches(str(source)) == {
-        1: {range(2, 4)},
-        2: {range(2, 4)},
-        5: {range(5, 8)},
-        9: {range(8, 11)},
+    assert script_branches.find(str(source)) == {
+        1: {range(3, 4)},
+        2: {range(3, 4)},
+        5: {range(6, 8)},
+        9: {range(8, 11), range(11, 13)},
+        10: {range(11, 13)},
+        14: {range(15, 17)},
     }
