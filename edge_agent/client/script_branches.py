@@ -41,24 +41,22 @@ def find(source: str) -> dict[int, set[range]]:
 def _list_branches(node: ast.AST, end_of_block: int) -> Iterator[_Branch]:
     """A statement that can leave its block early also decides the rest of that block."""
 
-    def span(first: ast.AST, last: ast.AST, exits: Sequence[ast.stmt] = ()) -> range:
-        is_leaving = any(isinstance(statement, ast.Return | ast.Continue) for statement in exits)
+    def span(first: ast.AST, last: ast.AST, statements: Sequence[ast.stmt] = ()) -> range:
+        is_leaving = any(isinstance(statement, ast.Return | ast.Continue) for statement in statements)
         end = end_of_block if is_leaving else script_conditions.list_lines(last).stop
         return range(script_conditions.list_lines(first).start, end)
 
     match node:
         case ast.If() if "__name__" not in script_conditions.list_mentions(node.test):
-            yield _Branch(span(node.body[0], node, node.body[-1:]), [node.test])
+            yield _Branch(span(node.body[0], node, node.body), [node.test])
         case ast.IfExp():
             yield _Branch(span(node, node), [node.test])
         case ast.BoolOp():
             yield _Branch(span(node.values[1], node), node.values[:-1])
         case ast.Try() if node.handlers:
-            yield _Branch(
-                span(node.handlers[0], node.handlers[-1], (node.orelse or node.body)[-1:]), node.body
-            )
+            yield _Branch(span(node.handlers[0], node.handlers[-1], node.orelse or node.body), node.body)
             for handler in filter(_expects_existing_path, node.handlers):  # it begins with `mkdir`
-                yield _Branch(span(node, (node.orelse or node.body)[-1], handler.body[-1:]), node.body[:1])
+                yield _Branch(span(node, (node.orelse or node.body)[-1], handler.body), node.body[:1])
 
 
 def _expects_existing_path(handler: ast.ExceptHandler) -> bool:

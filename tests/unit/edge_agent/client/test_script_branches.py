@@ -1,34 +1,163 @@
-"""Which lines of a script depend on a condition."""
+"""Which lines of a script depend on a question. Each script marks them by hand."""
+
+import pytest
 
 from edge_agent.client import script_branches
 
-SCRIPT = """\
-is_new = not exists("a")
-if is_new:
-    create("a")
+SCRIPTS = {
+    "if": """
+if ask():
+    create()  # depends
+else:  # depends
+    load()  # depends
+train()
+""",
+    "early return": """
 def prepare():
-    if exists("b"):
+    if ask():
+        load()  # depends
+        return  # depends
+    create()  # depends
+train()
+""",
+    "main": """
+if __name__ == "__main__": ask()
+""",
+    "conditional expression": """
+state = (
+    load()  # depends
+    if ask()  # depends
+    else create()  # depends
+)
+""",
+    "or": """
+state = (
+    given
+    or ask()  # depends
+    or create()  # depends
+)
+""",
+    "two operands": """
+state = (
+    ask()
+    or create()  # depends
+)
+""",
+    "the last operand": """
+state = (
+    given
+    or ask()
+)
+""",
+    "handlers": """
+try:
+    ask()
+except OSError:  # depends
+    create()  # depends
+except:  # depends
+    raise  # depends
+else:
+    load()
+finally:
+    train()
+""",
+    "a try that returns": """
+def prepare():
+    try:
+        ask()
+        load()
         return
-    create("b")
+    except OSError:  # depends
+        pass  # depends
+    create()  # depends
+""",
+    "an else that returns": """
+def prepare():
+    try:
+        ask()
+    except OSError:  # depends
+        pass  # depends
+    else:  # depends
+        return  # depends
+    create()  # depends
+""",
+    "a handler that returns": """
+def prepare():
+    try:
+        ask()
+    except OSError:  # depends
+        return  # depends
+    train()
+""",
+    "mkdir": """
+try:  # depends
+    ask()  # depends
+except FileExistsError:  # depends
+    pass  # depends
+else:  # depends
+    create()  # depends
+    create()  # depends
+    create()  # depends
+train()
+""",
+    "mkdir with an early return": """
+def prepare():
+    try:  # depends
+        ask()  # depends
+    except FileExistsError:  # depends
+        return  # depends
+    create()  # depends
+""",
+    "a question after mkdir": """
 try:
-    mkdir("c")
-    create("c/state")
-except FileExistsError:
-    pass
-try:
-    mkdir("d")
-except OSError:
-    pass
-"""
+    mkdir()
+    ask()
+except FileExistsError:  # depends
+    pass  # depends
+""",
+    "the first of several operands": """
+found = ask()
+if found and ready:  # depends
+    load()  # depends
+is_done = (
+    found
+    or other  # depends
+    or third  # depends
+)
+""",
+    "variables": """
+found: list
+found = ask()
+found = list(found)
+other = search()
+latest, earliest = found, other
+if latest and unrelated:  # depends
+    load()  # depends
+if other:
+    train()
+""",
+    "flag": """
+if ask():
+    is_new = False  # depends
+if is_new:
+    create()  # depends
+is_fresh = True
+if is_fresh:
+    train()
+""",
+    "data from a branch": """
+if ask():
+    rows = download()  # depends
+if rows:
+    train()
+""",
+}
 
 
-def test_each_question_has_the_lines_that_depend_on_it(tmp_path) -> None:
-    (source := tmp_path / "client.py").write_text(SCRIPT)
-    assert script_branches.find(str(source)) == {
-        1: {range(3, 4)},
-        2: {range(3, 4)},
-        5: {range(6, 8)},
-        9: {range(8, 11), range(11, 13)},
-        10: {range(11, 13)},
-        14: {range(15, 17)},
-    }
+@pytest.mark.parametrize("case", SCRIPTS)
+def test_a_question_has_the_lines_that_depend_on_it(tmp_path, case: str) -> None:
+    (source := tmp_path / "client.py").write_text(SCRIPTS[case])
+    lines = dict(enumerate(SCRIPTS[case].splitlines(), 1))
+    (question,) = (number for number, line in lines.items() if "ask()" in line)
+    branches = script_branches.find(str(source)).get(question, ())
+    assert set().union(*branches) == {number for number, line in lines.items() if "# depends" in line}
