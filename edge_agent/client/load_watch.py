@@ -54,6 +54,8 @@ _INNER_MODULES: Final = (
     "genericpath",
 )
 """Their questions are Hanse's own, or parts of one that is already observed."""
+_IGNORED_ERRORS: Final = (OSError, ValueError, RecursionError)
+"""The script's own call reports a bad path, and an expression may be too deep to analyze."""
 _ARCHIVERS: Final = ("tarfile", "zipfile")
 """To append, these modules look for an archive, read it, and then overwrite its end."""
 
@@ -171,19 +173,19 @@ class LoadWatch:
             self._questions.on_probe(name, caller)
         elif flags & (os.O_WRONLY | os.O_RDWR) and not _is_archiver(caller):
             self._opened_intact.add(name)
-        elif name not in self._truncated:
-            self._read.add(name)
+        else:
+            self._questions.on_read(name, caller)
+            if name not in self._truncated:
+                self._read.add(name)
 
     def _on_truncation(self, name: str, caller: types.FrameType) -> None:
         self._truncated.setdefault(name, set()).add(self._questions.find_causes(caller))
         self._questions.on_creation(name, caller)
 
     def _would_skip(self, causes: frozenset[load_questions.Question]) -> bool:
-        """Whether the next start finds a path whose absence has led to a write."""
+        """Whether the next start gets another answer to a question that has led to a write."""
         return any(
-            not self.would_remove(name)
-            for cause in causes
-            for name in self._questions.list_new_matches(cause)
+            not self.would_remove(name) for cause in causes for name in self._questions.list_changes(cause)
         )
 
     def _check_source(self, source: str) -> bool:
@@ -204,7 +206,7 @@ def _is_archiver(caller: types.FrameType) -> bool:
 
 def _observe_probe(probe: Callable[..., object], /, *arguments: Any, **options: Any) -> object:
     if _active and arguments:
-        with contextlib.suppress(OSError, ValueError):
+        with contextlib.suppress(*_IGNORED_ERRORS):
             _active[-1].on_probe(arguments[0], sys._getframe(2))  # frame 1 belongs to the stand-in
     return probe(*arguments, **options)
 
@@ -213,7 +215,7 @@ def _observe_status_query(query: Callable[..., object], /, *arguments: Any, **op
     try:
         return query(*arguments, **options)
     except FileNotFoundError as error:
-        with contextlib.suppress(OSError, ValueError, IndexError):  # another thread may have ended the load
+        with contextlib.suppress(*_IGNORED_ERRORS, IndexError):  # another thread may have ended the load
             _active[-1].on_probe(error.filename, sys._getframe(2))
         raise
 
@@ -222,7 +224,7 @@ def _observe_status_query(query: Callable[..., object], /, *arguments: Any, **op
 def _install_audit_hook() -> None:
     def observe(event: str, arguments: tuple[Any, ...]) -> None:
         if _active and event in _EVENTS:
-            with contextlib.suppress(OSError, ValueError):  # the script's own call reports a bad path
+            with contextlib.suppress(*_IGNORED_ERRORS):
                 _pass_on(event, arguments, sys._getframe(1))
 
     sys.addaudithook(observe)

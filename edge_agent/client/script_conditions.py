@@ -41,7 +41,7 @@ def find(source: str) -> dict[int, bool]:
 def parse(source: str) -> list[ast.AST]:
     try:
         return list(ast.walk(ast.parse(pathlib.Path(source).read_bytes())))
-    except SyntaxError:
+    except (OSError, SyntaxError):
         return []
 
 

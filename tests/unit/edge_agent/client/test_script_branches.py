@@ -159,5 +159,62 @@ def test_a_question_has_the_lines_that_depend_on_it(tmp_path, case: str) -> None
     (source := tmp_path / "client.py").write_text(SCRIPTS[case])
     lines = dict(enumerate(SCRIPTS[case].splitlines(), 1))
     (question,) = (number for number, line in lines.items() if "ask()" in line)
-    branches = script_branches.find(str(source)).get(question, ())
+    branches = script_branches.find(str(source)).by_deciding_line.get(question, ())
     assert set().union(*branches) == {number for number, line in lines.items() if "# depends" in line}
+
+
+def analyze(tmp_path, text: str) -> tuple[script_branches.Branches, set[int]]:
+    (source := tmp_path / "client.py").write_text(text)
+    marked = {number for number, line in enumerate(text.splitlines(), 1) if "# marked" in line}
+    return script_branches.find(str(source)), marked
+
+
+def test_a_flag_is_followed_into_a_call_but_data_are_not(tmp_path) -> None:
+    branches, marked = analyze(
+        tmp_path,
+        """prepare(rows, is_new, True, *others, resumes=is_new or not resumes, fresh=  # marked
+    not ask())  # marked
+rows = load()
+is_new = ask() is None  # marked
+resumes = any(ask())  # marked
+resumes = all(ask())  # marked
+elsewhere = has_state()
+report(elsewhere)
+""",
+    )
+    assert branches.trace_arguments(1) == marked
+
+
+@pytest.mark.parametrize(
+    ("value", "is_flag"),
+    [
+        *(
+            (value, True)
+            for value in ("has_state()", "any(a)", "all(a)", "a.exists()", "a and not b", "a > 1")
+        ),
+        *((value, False) for value in ("load()", "a or b", "[a]")),
+    ],
+)
+def test_a_variable_is_a_flag_if_its_value_looks_true_or_false(tmp_path, value: str, is_flag: bool) -> None:
+    branches, marked = analyze(tmp_path, f"def ask():\n    x = {value}  # marked\n    use(x)\n    return x")
+    assert (marked <= branches.lines_behind_returned_flags) == is_flag
+    assert (marked <= branches.trace_arguments(3)) == is_flag
+
+
+def test_only_some_branches_depend_on_parameters(tmp_path) -> None:
+    branches, marked = analyze(
+        tmp_path,
+        """
+def prepare(self, resumes):
+    is_new = not resumes
+    if is_new:
+        create()  # marked
+    if self.logs:
+        log()
+    try:
+        load(resumes)
+    except OSError:
+        pass
+""",
+    )
+    assert branches.lines_decided_by_parameters == marked

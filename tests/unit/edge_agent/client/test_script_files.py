@@ -104,6 +104,24 @@ OVERWRITING = {
         f"try: exec(SourceFileLoader('part', 'part.py').get_code('part'))\nexcept ImportError: {CREATE}\n"
         "sys.dont_write_bytecode = before"
     ),
+    "under a constant argument": (
+        f"{FOLDER}{CACHE}def prepare(rows, resets):\n    if resets:\n        {CREATE}\nprepare(load(), True)"
+    ),
+    "whatever its argument says": (
+        f"{FOLDER}def prepare(is_new):\n    {BOTH}\nis_new = not isfile('first')\nprepare(is_new)"
+    ),
+    "after a cache that returns a variable": (
+        f"{FOLDER}def load():\n    try:\n        rows = [pathlib.Path('first').read_text()]\n"
+        "    except OSError:\n        rows = [pathlib.Path('first').write_text('')]\n    return rows\n"
+        f"if load():\n    {CREATE}"
+    ),
+    "by a setting in a file": f"{FOLDER}if pathlib.Path('client.py').read_text():\n    {CREATE}",
+    "by what it has just written": (
+        f"{FOLDER}{CREATE}\nif pathlib.Path('state/n.txt').read_text() == '0':\n    {CREATE}"
+    ),
+    "without its source": (
+        f"{FOLDER}os.rename('client.py', 'a'); isfile('b'); {CREATE}; os.rename('a', 'client.py')"
+    ),
     "before it appends": f"{FOLDER}{CREATE}\nopen('state/n.txt', 'a').close()",
 }
 SPARING = {
@@ -198,6 +216,26 @@ SPARING = {
         f"{FOLDER}def create(): {BOTH}\nstate = 1 if isfile('first') else create()"
     ),
     "after an or": f"{FOLDER}def create(): {BOTH}\nstate = isfile('first') or create()",
+    "if a function has created its folder": (
+        "def create():\n    if os.path.isdir('state'):\n        return False\n    os.mkdir('state')\n"
+        f"    return True\nif create():\n    {CREATE}"
+    ),
+    "by a flag in a tuple": (
+        "def create():\n    resumes = os.path.exists('state')\n    os.makedirs('state', exist_ok=True)\n"
+        f"    return 'state', resumes\nfolder, old = create()\nif not old:\n    {CREATE}"
+    ),
+    "by an argument": (
+        f"def prepare(resuming):\n    if not resuming:\n        {CREATE}\n"
+        f"old = os.path.isdir('state')\n{FOLDER}prepare(old)"
+    ),
+    "by a question in an argument": (
+        f"def prepare(fresh):\n    {FOLDER}    if fresh:\n        {CREATE}\n"
+        "prepare(fresh=not os.path.exists('state'))"
+    ),
+    "by what a message has written": (
+        f"{FOLDER}def load():\n    if not isfile('state/n.txt'):\n        {CREATE}\n"
+        f"    return pathlib.Path('state/n.txt').read_text()\nif load() == '0':\n    {CREATE}"
+    ),
     "without a link": f"{FOLDER}if not os.path.lexists('state/n.txt'): {CREATE}",
     "touched": FOLDER + "pathlib.Path('state/n.txt').touch()",
     "beside an unchanged file": FOLDER + "pathlib.Path('settings.txt').write_text(str(os.urandom(4)))",
@@ -243,6 +281,24 @@ def test_the_first_start_predicts_what_the_second_one_does(tmp_path, case: str) 
     assert script.files.lost == endangered
     assert script.answer() == (is_lost, endangered)
     assert os.path.exists is exists
+
+
+@pytest.mark.parametrize("is_reset", [False, True])
+@pytest.mark.parametrize("is_counted", [False, True])
+def test_a_counter_in_another_file_spares_the_state_if_it_advances(tmp_path, is_reset, is_counted) -> None:
+    condition = "True" if is_reset else "not counter.exists()"
+    script = Script(
+        tmp_path,
+        f"{FOLDER}counter = pathlib.Path('counter')\nif {condition}:\n    counter.write_text('0')\n"
+        f"if counter.read_text() == '0':\n    {CREATE}",
+    )
+    script.start()
+    if is_counted:
+        (script.directory / "counter").write_text("10")
+    _, endangered = script.answer()
+    script.start()
+    is_kept = "the work of a round" in script.state.read_text()
+    assert is_kept == (is_counted and not is_reset) == (not endangered)
 
 
 @pytest.mark.parametrize("more", ["", "; shelf['seen'] = True"])
