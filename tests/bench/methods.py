@@ -109,7 +109,8 @@ BY_PART = {
         plain loop trains one run on each core, and sends and stores nothing. Flower starts its simulation for
         each run, with a worker for each core. Each system is timed once, from the start of its process. The
         memory is the peak of all processes together (PSS). Accuracy and loss must agree within 1e-6 in short
-        runs, and within 1e-4 in long runs, which amplify rounding errors.
+        runs, and within 1e-4 in long runs, which amplify rounding errors. Rounding alone can exceed that
+        tolerance: at 60 epochs, the last bit of the learning rate moves the plain loop's loss by up to 6e-4.
     """,
     "many-edges": """
         `hanse simulate --pool` runs an app that only returns its model. The memory is the peak of all
