@@ -226,8 +226,8 @@ def _lines(
     seconds, moved = outcome.seconds, outcome.bytes
     if outcome.rounds:
         rounds = f"{seconds['rounds']:.1f} s for {outcome.rounds} round{'s' if outcome.rounds > 1 else ''}"
+        yield "time", f"{seconds['start']:.1f} s to the first round, {rounds}"
         if not is_brief:
-            yield "time", f"{seconds['start']:.1f} s to the first round, {rounds}"
             down, up = sentences.size(moved["down"]), sentences.size(moved["up"])
             yield "sent", f"{down} to the edges, {up} back"
     else:
