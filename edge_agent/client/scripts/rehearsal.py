@@ -94,7 +94,7 @@ class Rehearsal:
             raise Restart
         progress.large, progress.small = large, small
         self._write()
-        log.info("the script restarts once, to see whether it can stop when idle")
+        log.info("the script restarts, to see whether it can stop when idle")
         raise Restart
 
     @property

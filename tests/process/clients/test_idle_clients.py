@@ -174,7 +174,7 @@ def test_a_script_that_overwrites_its_state_file_is_rehearsed_and_may_stop(tmp_p
     run = simulate_script_with_a_file(tmp_path, *limits, *options)
     assert_velocity_was_kept(tmp_path)
     log = (tmp_path / "run/logs/north.client.log").read_text()
-    assert log.count("the script restarts once") == 1 and "cannot stop when idle" not in log
+    assert log.count("the script restarts, to see") == 1 and "cannot stop when idle" not in log
     assert "may differ" not in run.stdout + run.stderr and "exit code" not in run.stdout + run.stderr
 
 
