@@ -17,8 +17,8 @@ _SWEEP = ("--sweep=method=scaffold", "--sweep=partition.alpha=0.1", "--sweep=see
 _TRAINING_SECONDS = 60
 _MARGIN = 1.3
 """A run also reads and evaluates, so its time grows more slowly than its epochs."""
-_LONG_RUN_TOLERANCE = 1e-4
-"""Many epochs amplify rounding errors, and the systems add in different orders."""
+_LONG_RUN_TOLERANCE = 1e-2
+"""Many epochs amplify rounding errors, which may change the class of a row. The short runs are exact."""
 _HANSE, _LOOP, _FLOWER = "`hanse simulate --pool --sweep`", "a plain loop", "Flower's own simulation (Ray)"
 
 
@@ -33,12 +33,14 @@ def _execute(directory: Path, *command: str | Path) -> str:
     return ended.stdout
 
 
-def _simulate_with_flower(project: Path, runs: Sequence[Mapping[str, Any]]) -> list[dict[str, float]]:
+def _simulate_with_flower(
+    project: Path, runs: Sequence[Mapping[str, Any]], label: str
+) -> list[dict[str, float]]:
     """Return the last round of each run."""
     results = []
     for number, settings in enumerate(runs):
         rounds = stock.simulation(
-            project.with_name(f"flower-{number}"),
+            project.with_name(f"flower-{label}-{number}"),
             project,
             nodes=settings["edges"],
             rounds=settings["num-server-rounds"],
@@ -80,7 +82,9 @@ def _measure(run: parts.Run) -> None:
 
         sweep = _sweep(project, "num-server-rounds=2") if run.quick else _sweep(project)
         loop, runs = _loop(project, sweep), sweep_checks.list_runs(project, sweep.result)
+        flower = usage.measure(lambda: _simulate_with_flower(project, runs, "short"))
         _check(_LOOP, sweep, loop, sweep_checks.TOLERANCE)
+        _check(_FLOWER, sweep, flower, sweep_checks.TOLERANCE)
         fixed_seconds = (sweep.processor_seconds - loop.processor_seconds) / len(runs)
         run.target("fixed cost: CPU time that Hanse adds to a short run", 20, fixed_seconds, "s")
 
@@ -88,9 +92,9 @@ def _measure(run: parts.Run) -> None:
             factor = _MARGIN * _TRAINING_SECONDS / _find_shortest_seconds(loop)
             sweep = _sweep(project, f"local-epochs={math.ceil(factor * runs[0]['local-epochs'])}")
             loop, runs = _loop(project, sweep), sweep_checks.list_runs(project, sweep.result)
-        flower = usage.measure(lambda: _simulate_with_flower(project, runs))
-        _check(_LOOP, sweep, loop, _LONG_RUN_TOLERANCE)
-        _check(_FLOWER, sweep, flower, _LONG_RUN_TOLERANCE)
+            flower = usage.measure(lambda: _simulate_with_flower(project, runs, "long"))
+            _check(_LOOP, sweep, loop, _LONG_RUN_TOLERANCE)
+            _check(_FLOWER, sweep, flower, _LONG_RUN_TOLERANCE)
     shortest = _find_shortest_seconds(loop)
     run.target("CPU time of the loop's shortest long run", _TRAINING_SECONDS, shortest, "s", at_least=True)
     for name, limit, cost in ((_LOOP, 1.5, loop), (_FLOWER, 1, flower)):
@@ -99,4 +103,4 @@ def _measure(run: parts.Run) -> None:
     run.table(("both long runs", *usage.COLUMNS), ((name, *cost.cells) for name, cost in costs.items()))
 
 
-PART = parts.Part("sweep", "A sweep of methods", 400, _measure)
+PART = parts.Part("sweep", "A sweep of methods", 450, _measure)

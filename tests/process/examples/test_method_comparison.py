@@ -33,6 +33,10 @@ def test_each_cell_of_the_guides_sweep_equals_that_of_a_plain_loop(tmp_path: Pat
     command = sweep_checks.read_arguments("hanse simulate digits")
     sweep = complete(tmp_path, *command, *SHORT, "--timeout=86400", "-o", "json")
 
-    results = sweep_checks.run_plain_loop(sweep_checks.list_runs(tmp_path / "digits", sweep.report))
+    runs = sweep_checks.list_runs(tmp_path / "digits", sweep.report)
+    results = sweep_checks.run_plain_loop(runs)
     assert len({round(result["loss"], 6) for result in results}) == 3 * 2 * 3, "each setting has an effect"
     assert list(sweep_checks.find_differences(sweep.report, results)) == []
+
+    (faster,) = sweep_checks.run_plain_loop([runs[0] | {"learning-rate": 1.01 * runs[0]["learning-rate"]}])
+    assert list(sweep_checks.find_differences(sweep.report, [faster, *results[1:]]))
