@@ -12,26 +12,21 @@ import sys
 from typing import Any
 
 from tests.bench import (
-    added_package,
     bandwidth_limit,
     edits,
-    first_lab,
     gate_cost,
     growth,
     hanse,
     history,
     hospitals,
     idle_edge,
-    idle_gpus,
     image_sizes,
     many_edges,
     memory,
     packages,
     parts,
-    planning,
     reconnect,
     report,
-    rollout_cost,
     rounds,
     runner,
     sandboxes,
@@ -42,7 +37,6 @@ from tests.bench import (
     studies,
     sweeps,
     tables,
-    torch_packages,
 )
 from tests.bench.realistic import comparison, ranks
 
@@ -59,7 +53,6 @@ PARTS = (
     ranks.PART,
     start.PART,
     second_run.PART,
-    first_lab.PART,
     image_sizes.PART,
     edits.PART,
     rounds.PART,
@@ -68,20 +61,13 @@ PARTS = (
     sandboxes.PART,
     bandwidth_limit.PART,
     packages.PART,
-    torch_packages.PART,
-    added_package.PART,
     hospitals.PART,
     tables.PART,
     scoring.PART,
     studies.PART,
     sweeps.PART,
     many_edges.PART,
-    many_edges.TORCH_PART,
-    planning.PART,
-    rollout_cost.PART,
-    idle_gpus.PART,
     growth.PART,
-    rounds.RECORDING_PART,
     rounds.GIGABYTE_PART,
 )
 """In the order of the page, whose introduction lists the first five."""

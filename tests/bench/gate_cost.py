@@ -11,14 +11,14 @@ def _measure(run: parts.Run) -> None:
     seconds_per_gb = peak_mb = None
     for size, rounds in ((MB, 4),) if run.quick else ((MB, 60), (100 * MB, 8)):
         with run.step(f"{size // MB} MB") as directory:
-            # This variant has no forks, whose memory would include that of their server.
+            # A fork's memory would include that of its server.
             training = hanse.no_op(
                 directory,
                 clients=2,
                 model_bytes=size,
                 rounds=rounds,
                 timeout_seconds=300,
-                without=hanse.NOT_RECORDED,
+                has_forks=False,
             )
             peaks = [peak for name, peak in training.peak_bytes.items() if name.endswith(".gate")]
             rows.append((f"{size // MB} MB", figures.duration(training.gate_seconds / len(peaks) / rounds)))

@@ -23,10 +23,6 @@ from tests.fakes import written
 
 ROOT = Path(__file__).resolve().parents[2]
 APP = Path(__file__).resolve().parent / "app"
-NOTHING_KEPT = "nothing_kept"
-"""Without the journal and what clients keep."""
-NOT_RECORDED = "not_recorded"
-"""Without the history of rounds."""
 HOSPITALS = ROOT / "simulations" / "hospitals"
 ARRAYS = 10
 ALWAYS_SAVED_BYTES = 10**9
@@ -64,12 +60,11 @@ def no_op(
     model_bytes: int,
     rounds: int,
     timeout_seconds: float,
-    without: str = "",
     has_gates: bool = True,
+    has_forks: bool = True,
 ) -> Run:
     """Run the app that trains nothing, with a model of `model_bytes` in ARRAYS arrays.
 
-    without: NOTHING_KEPT or NOT_RECORDED, which only a benchmark can do without.
     Raises: BenchError.
     """
     timings = directory / "timings.jsonl"
@@ -80,7 +75,7 @@ def no_op(
         directory / "run",
         timeout_seconds,
         "--no-pool" if has_gates else "--pool",
-        without=without,
+        has_forks=has_forks,
     )
     lines = [json.loads(line) for line in timings.read_text(encoding="utf-8").splitlines()]
     if len(lines) != rounds or any(line["replies"] != clients for line in lines):
@@ -184,15 +179,14 @@ def simulate(
     results: Path,
     timeout_seconds: float,
     *arguments: str,
-    without: str = "",
+    has_forks: bool = True,
 ) -> dict[str, Any]:
     command = [*COMMAND, "simulate", str(scenario), *arguments]
     options = ["--keep", str(results), "--timeout", f"{timeout_seconds:g}", "-o", "json"]
     places = filter(None, (str(ROOT), os.environ.get("PYTHONPATH")))
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join(places)}
-    if without:
-        environment["PYTHONPATH"] += f"{os.pathsep}{Path(__file__).resolve().parent / without}"
-        environment[forkserver.VARIABLE] = "none"  # forks do not run this directory's sitecustomize
+    if not has_forks:
+        environment[forkserver.VARIABLE] = "none"
     ended = subprocess.run(
         [*command, *options], cwd=ROOT, env=environment, capture_output=True, text=True, check=False
     )

@@ -1,22 +1,15 @@
-"""Many edges on one machine, and a torch app beside Flower's simulation engine.
-
-Alone, in any size: `python -m tests.bench.many_edges [--torch] EDGES`.
-"""
+"""Many edges on one machine."""
 
 from __future__ import annotations
 
-import argparse
 import dataclasses
-import datetime as dt
 import json
 import time
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.bench import figures, hanse, machine, parts, report, stock, usage
+from tests.bench import figures, hanse, parts, usage
 
-DIGITS = hanse.ROOT / "simulations" / "digits-torch"
-TORCH_ROUNDS = 10
 _GIGABYTES = {100: 0.6, 1000: 1.5}
 """The limit for all processes together, by the number of edges."""
 
@@ -60,8 +53,8 @@ def _judge(run: parts.Run, current: Mapping[int, _Federation]) -> None:
         )
 
 
-def _measure(run: parts.Run, *sizes: int) -> None:
-    sizes = sizes or ((10, 20) if run.quick else (40, 100, 1000))
+def _measure(run: parts.Run) -> None:
+    sizes = (10, 20) if run.quick else (40, 100, 1000)
     current: dict[int, _Federation] = {}
     for edges in sizes:
         with run.step(f"{edges} edges") as directory:
@@ -82,43 +75,4 @@ def _measure(run: parts.Run, *sizes: int) -> None:
     )
 
 
-def _measure_torch(run: parts.Run, edges: int = 0) -> None:
-    edges, rounds = edges or (4 if run.quick else 200), 2 if run.quick else TORCH_ROUNDS
-    options = ["--edges", str(edges), "--pool", "--set", f"spec.clusters.minimum={edges}"]
-    options += ["--set", f"spec.app.runConfig.num-server-rounds={rounds}"]
-    costs: dict[str, usage.Cost[object]] = {}
-    with run.step("Hanse") as directory:
-        costs["Hanse"] = usage.measure(lambda: hanse.simulate(DIGITS, directory, 900, *options))
-    with run.step("Flower's own simulation (Ray)") as directory:
-        costs["Flower's own simulation (Ray), a worker for each core"] = usage.measure(
-            lambda: stock.simulation(
-                directory, DIGITS, nodes=edges, rounds=rounds, cores_each=1, timeout_seconds=900
-            )
-        )
-    seconds = [cost.seconds for cost in costs.values()]
-    ratio = seconds[0] / seconds[1] if len(seconds) == 2 else None
-    run.target(f"{edges} edges with torch, against Flower's simulation", 0.5, ratio, "times")
-    run.table(
-        (f"{rounds} rounds of digits-torch", *usage.COLUMNS),
-        ((name, *cost.cells) for name, cost in costs.items()),
-    )
-
-
 PART = parts.Part("many-edges", "Many edges on one machine", 150, _measure)
-TORCH_PART = parts.Part("many-torch", "Many edges with torch", 240, _measure_torch)
-
-
-def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.bench.many_edges", description=__doc__)
-    parser.add_argument("edges", type=int)
-    parser.add_argument("--torch", action="store_true", help="compare with Flower's simulation engine")
-    parser.add_argument("--quick", action="store_true", help="with --torch: two rounds")
-    arguments = parser.parse_args()
-    run = parts.Run(arguments.quick, machine.describe(dt.datetime.now(dt.UTC)))
-    (_measure_torch if arguments.torch else _measure)(run, arguments.edges)
-    print(report.output(TORCH_PART if arguments.torch else PART, run))
-    return 1 if run.failures else 0
-
-
-if __name__ == "__main__":
-    raise SystemExit(main())

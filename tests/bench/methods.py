@@ -98,6 +98,10 @@ BY_PART = {
         it once, and its first round does not count because it starts the workers.
     """,
     "tables": "Hanse and pandas read the same synthetic CSV file three times.",
+    "scoring": """
+        `hanse predict` writes a prediction for each row of a synthetic CSV file. For comparison, a training's
+        client reads the same file. Each runs once, in a process of its own.
+    """,
     "study": """
         Hanse's three sites and statsmodels fit the same model to the same synthetic rows. Each time begins
         with the start of the process. Both run three times, in turns.
@@ -109,8 +113,8 @@ BY_PART = {
         plain loop trains one run on each core, and sends and stores nothing. Flower starts its simulation for
         each run, with a worker for each core. Each system is timed once, from the start of its process. The
         memory is the peak of all processes together (PSS). Accuracy and loss must agree within 1e-6 in short
-        runs, and within 1e-4 in long runs, which amplify rounding errors. Rounding alone can exceed that
-        tolerance: at 60 epochs, the last bit of the learning rate moves the plain loop's loss by up to 6e-4.
+        runs, which is enough to find a learning rate that is 1 % off. Long runs amplify rounding errors, so
+        they must only agree within 0.01.
     """,
     "history": """
         A coordinator and an agent run as processes, with a real API server and 20 ready ModelServices, each

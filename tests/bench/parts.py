@@ -1,7 +1,7 @@
 """A part of the benchmark, and what it records.
 
 To add a part, write a module with `PART = parts.Part(...)` and list it in `__main__.PARTS`. `growth` is a
-short example. To show it in the manual, write its method into `methods`.
+short example. Each part has a section in the manual, so write its method into `methods`.
 """
 
 from __future__ import annotations

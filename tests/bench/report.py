@@ -52,8 +52,6 @@ def updated(page: str, all_parts: Sequence[parts.Part], runs: Mapping[str, parts
     previous = dict(zip(pieces[1::2], pieces[2::2], strict=True))
     blocks = [_HEAD]
     for part in all_parts:
-        if part.name not in methods.BY_PART:
-            continue
         run = runs.get(part.name, parts.Run())
         is_new = run.has_figures and not run.is_disturbed
         if text := section(part, run) if is_new else previous.get(part.name, "").strip():

@@ -18,7 +18,6 @@ FLOOR_LIMITS = {MB: 1.7, 100 * MB: 1.25}
 HANSE, FLOOR, CHANNEL, FLOWER = "Hanse", "lower bound with a relay", "bare channel", "stock Flower"
 NO_RELAY = "lower bound without a relay"
 NO_GATES = "without gates (`--pool`)"
-NO_JOURNAL, NO_HISTORY = "without journal and kept replies", "without the history of rounds"
 
 _ROUNDS_BY_SIZE = {MB: 60, 100 * MB: 8}
 
@@ -32,7 +31,6 @@ def _hanse(
     model_bytes: int,
     rounds: int,
     timeout_seconds: float,
-    without: str = "",
     has_gates: bool = True,
 ) -> list[dict[str, float]]:
     return hanse.no_op(
@@ -41,7 +39,6 @@ def _hanse(
         model_bytes=model_bytes,
         rounds=rounds,
         timeout_seconds=timeout_seconds,
-        without=without,
         has_gates=has_gates,
     ).rounds
 
@@ -53,8 +50,6 @@ _SYSTEMS: dict[str, Callable[..., list[dict[str, float]]]] = {
     NO_RELAY: functools.partial(bare.no_op, program="tests.bench.floor"),
     CHANNEL: functools.partial(bare.no_op, program="tests.bench.channel"),
     FLOWER: stock.no_op,
-    NO_JOURNAL: functools.partial(_hanse, without=hanse.NOTHING_KEPT),
-    NO_HISTORY: functools.partial(_hanse, without=hanse.NOT_RECORDED),
 }
 
 
@@ -110,14 +105,9 @@ def _beside_others(run: parts.Run) -> None:
         _tabulate(run, timings)
 
 
-def _recording(run: parts.Run) -> None:
-    _tabulate(run, _time(run, (HANSE, NO_JOURNAL, NO_HISTORY), _ROUNDS_BY_SIZE, repetitions=2))
-
-
 def _gigabyte(run: parts.Run) -> None:
     _tabulate(run, _time(run, (HANSE, FLOOR), {1000 * MB: 4}))
 
 
 PART = parts.Part("rounds", "A round with two clients", 350, _beside_others)
-RECORDING_PART = parts.Part("recording", "The cost of journal and history", 200, _recording)
 GIGABYTE_PART = parts.Part("gigabyte", "A model of 1 GB", 200, _gigabyte)

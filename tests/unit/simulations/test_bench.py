@@ -5,6 +5,7 @@ import signal
 
 import pytest
 
+from tests.bench import __main__ as bench
 from tests.bench import figures, memory, methods, parts, report, rounds, runner
 from tests.bench.figures import MB
 from tests.bench.realistic import comparison
@@ -87,13 +88,17 @@ def test_a_part_without_new_figures_keeps_its_figures_and_their_date() -> None:
 
 def test_the_page_has_the_method_and_only_the_output_has_targets() -> None:
     run = parts.Run(targets=[figures.Target("a wait", 5, 6, "s")])
-    public, internal = (parts.Part(name, name.title(), 1, print) for name in ("tables", "planning"))
+    part = parts.Part("tables", "Tables", 1, print)
 
-    page = report.updated("", [public, internal], {"tables": run, "planning": run})
+    page = report.updated("", [part], {"tables": run})
 
     assert methods.BY_PART["tables"] in page and "| a wait | 6 s |" in page
-    assert "not met" not in page and "Planning" not in page
-    assert "| a wait | 5 s | 6 s | not met |" in report.output(internal, run)
+    assert "not met" not in page
+    assert "| a wait | 5 s | 6 s | not met |" in report.output(part, run)
+
+
+def test_each_part_has_a_section_in_the_manual() -> None:
+    assert {part.name for part in bench.PARTS} == set(methods.BY_PART)
 
 
 def test_figures_of_a_busy_machine_are_printed_and_stay_out_of_the_page() -> None:
