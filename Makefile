@@ -6,7 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate images install test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences mutants fuzz lock clean
 .PHONY: test-slow test-conformance test-machine test-kubernetes lanes lint-alone docs-alone real-tables real-models
-.PHONY: test-lowest test-newest-flower
+.PHONY: test-lowest test-newest-flower full-environments
 .PHONY: release-check dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -66,19 +66,18 @@ lanes:
 	@$(if $(filter test-conformance,$(LANES)),$(ENVIRONMENT) .venv-real-tables base real-tables)
 	@$(BIN)/python tools/run_tests.py --lanes "$(LANES)" --checks "$(CHECKS)" --clusters "$(CLUSTERS)" $(ARGS)
 
-test-all:  ## run every test, with torch and on the newest versions of Kubernetes
+full-environments:
 	@$(ENVIRONMENT) .venv base dev mutants
 	@$(ENVIRONMENT) .venv-s3-server s3-server
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	@$(ENVIRONMENT) .venv-mlflow-server mlflow-server
 	@$(ENVIRONMENT) .venv-model-clients model-clients
+
+test-all: full-environments  ## run every test, with torch and on the newest versions of Kubernetes
 	@$(BIN)/python tools/run_tests.py --all --part "$(PART)" --clusters "$(CLUSTERS)" $(ARGS)
 	@$(if $(PART),,$(MAKE) test-torch)
 
-release-check:  ## check this commit for a release; a second call repeats what has not passed (Debian as root)
-	@$(ENVIRONMENT) .venv base dev
-	@$(ENVIRONMENT) .venv-s3-server s3-server
-	@$(ENVIRONMENT) .venv-real-tables base real-tables
+release-check: full-environments  ## check this commit for a release; a second call repeats what has not passed (Debian as root)
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
 	@$(BIN)/python -m tools.release_check --registry '$(REGISTRY)' --part '$(PART)'
 

@@ -88,6 +88,7 @@ MARKS_BY_FIXTURE = {
     "disk": "machine",
     "chromium": "machine",
     "tab": "machine",
+    "restarts_in_place": "weekly",
 }
 
 
@@ -145,14 +146,8 @@ def pytest_make_collect_report(collector: pytest.Collector) -> Generator[None, o
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Give tests the marks that their fixtures imply, and skip those for Linux elsewhere.
-
-    A mark `release` that names cases stays only on these.
-    """
+    """Give tests the marks that their fixtures imply, and skip those for Linux elsewhere."""
     for item in items:
-        release = item.get_closest_marker("release")
-        if release and release.args and item.callspec.id not in release.args:
-            item.own_markers.remove(release)
         if item.get_closest_marker("linux") and sys.platform != "linux":
             item.add_marker(pytest.mark.skip(reason="it needs Linux"))
         for fixture in MARKS_BY_FIXTURE.keys() & getattr(item, "fixturenames", ()):

@@ -1,7 +1,8 @@
 """List what Hanse promises its users, with the tests that show it and their lanes: `make promises`.
 
 A promise is written on its test: `@pytest.mark.promise("A killed aggregator resumes in the same round")`.
-Several tests may carry the same sentence. The command fails if a release could break a promise unnoticed.
+Several tests may carry the same sentence. The command fails if the manual does not admit
+which tests a release leaves out.
 """
 
 from __future__ import annotations
@@ -10,7 +11,6 @@ import collections
 import contextlib
 import dataclasses
 import io
-import re
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -20,15 +20,14 @@ import pytest
 from tools import run_tests
 
 ROOT = Path(__file__).resolve().parents[1]
-WEEKLY_LANES = ("test-all", "test-torch")
 LANES = {
     **dict.fromkeys(run_tests.LANES, "for each change"),
     run_tests.RELEASE: "for each release",
-    **dict.fromkeys(WEEKLY_LANES, "each week"),
+    run_tests.WEEKLY: "each week",
 }
 """When each lane runs. A promise counts for the first of these that runs one of its tests."""
 MANUAL = "docs/stability.md"
-"""It names each promise that only a weekly test shows."""
+"""It lists the weekly tests, and each promise that only they show."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -44,8 +43,8 @@ class Case:
         return run_tests.lane_of(self.marks)
 
     @property
-    def may_stay_weekly(self) -> bool:
-        return "emulated" in self.marks or {"torch", "cluster"} <= self.marks
+    def file(self) -> str:
+        return self.node_id.partition("::")[0]
 
 
 class _Collector:
@@ -53,6 +52,11 @@ class _Collector:
 
     def __init__(self) -> None:
         self.cases: list[Case] = []
+        self.skipped_files: list[str] = []
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.skipped:
+            self.skipped_files.append(report.nodeid)
 
     def pytest_collection_finish(self, session: pytest.Session) -> None:
         for item in session.items:
@@ -61,17 +65,15 @@ class _Collector:
             self.cases.append(Case(item.nodeid, marks, promises))
 
 
-def collect() -> list[Case]:
-    """Return the cases of each file that has a promise or a test for releases. Exit if one does not load."""
-    files = [
-        str(path)
-        for path in sorted((ROOT / "tests").rglob("test_*.py"))
-        if re.search(r"mark\.(promise|release)", path.read_text())
-    ]
+def collect(*, may_skip_files: bool = True) -> list[Case]:
+    """Return the cases of all tests. Exit if a file does not load.
+
+    may_skip_files: accept that a file skips itself, as some do in an environment without torch.
+    """
     collector = _Collector()
     with contextlib.redirect_stdout(io.StringIO()) as printed:
-        status = pytest.main(["--collect-only", "-qq", *files], plugins=[collector])
-    if status:
+        status = pytest.main(["--collect-only", "-qq", str(ROOT / "tests")], plugins=[collector])
+    if status or (collector.skipped_files and not may_skip_files):
         sys.exit(printed.getvalue())
     return collector.cases
 
@@ -88,18 +90,17 @@ def group_by_promise(cases: Sequence[Case]) -> dict[str, list[Case]]:
 def find_weekly(cases: Sequence[Case]) -> dict[str, list[Case]]:
     """Return the promises that no test of a release shows, with their cases."""
     by_promise = group_by_promise(cases)
-    return {promise: proofs for promise, proofs in by_promise.items() if proofs[0].lane in WEEKLY_LANES}
+    return {promise: proofs for promise, proofs in by_promise.items() if proofs[0].lane == run_tests.WEEKLY}
 
 
 def find_gaps(cases: Sequence[Case], manual: str) -> list[str]:
-    """Return a sentence for each promise that is weekly without a reason, or without a line in the manual."""
-    gaps = []
-    for promise, proofs in find_weekly(cases).items():
-        if not all(case.may_stay_weekly for case in proofs):
-            gaps.append(f'No release checks "{promise}"; give {proofs[0].node_id} the mark `release`.')
-        elif promise not in manual:
-            gaps.append(f'Only a weekly test checks "{promise}"; add this sentence to {MANUAL}.')
-    return gaps
+    """Return a sentence for each weekly promise, and each file with weekly tests, that the manual omits."""
+    files = sorted({case.file for case in cases if case.lane == run_tests.WEEKLY})
+    return [
+        f'No release checks "{name}"; add it to {MANUAL}, with the reason.'
+        for name in (*files, *find_weekly(cases))
+        if name not in manual
+    ]
 
 
 def exit_on_gaps(cases: Sequence[Case]) -> None:

@@ -30,7 +30,7 @@ from typing import IO
 ROOT = Path(__file__).resolve().parents[1]
 LANES = ("test", "test-slow", "test-conformance", "test-machine", "test-kubernetes")
 TEST, SLOW, CONFORMANCE, MACHINE, KUBERNETES = LANES
-RELEASE = "release-check"
+RELEASE, WEEKLY = "release-check", "test-all"
 SHOW_SECONDS = 1.0
 ALWAYS = ("-p", "tools.lane_times", "--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part shows where its time went. A fault that makes many tests wait for ever ends it soon."""
@@ -50,7 +50,7 @@ MINOR_VARIABLE = "HANSE_TEST_KUBERNETES"
 """Tells the tests (tests/fakes/controlplane.py) which minor version of Kubernetes to use."""
 NOTHING_SELECTED = 5
 """pytest's exit status where no test was chosen."""
-NOT_FULL = "Left out: the tests marked full and those that need torch. To include them: make test-all"
+NOT_FULL = "Left out: the tests marked full and those that need torch. To include them: make release-check"
 
 WITHOUT_CLUSTERS = "tests without Kubernetes"
 API_SERVERS = "tests on real API servers"
@@ -108,13 +108,9 @@ class Plan:
 
 
 def lane_of(marks: Collection[str]) -> str:
-    """Return the target of make that runs a test with these marks."""
-    if "release" in marks and ("full" in marks or "torch" in marks):
-        return RELEASE
-    if "torch" in marks and "cluster" not in marks:
-        return "test-torch"
+    """Return the most frequent target of make that runs a test with these marks."""
     if "full" in marks or "torch" in marks:
-        return "test-all"
+        return WEEKLY if "weekly" in marks else RELEASE
     if "controlplane" in marks or "cluster" in marks:
         return KUBERNETES
     if "machine" in marks:

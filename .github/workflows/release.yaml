@@ -38,7 +38,7 @@ jobs:
   check:
     runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
     defaults: {run: {shell: "as-root {0}"}}
-    timeout-minutes: 240
+    timeout-minutes: 360
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         # The tests of upgrades install earlier commits.

@@ -63,7 +63,6 @@ jobs:
           key: all-labs-${{ strategy.job-index }}-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       # With CI=true, each week would have the same seed. A part that cannot run here fails all the same.
       - run: CI=false make ${{ matrix.target }} FLOWER=build/flower
-        env: {HANSE_TEST_HUGGING_FACE: "1"}
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         if: failure()
         with:
@@ -104,7 +103,6 @@ jobs:
           key: clusters-${{ strategy.job-index }}-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
       # With CI=true, each week would have the same seed. A part that cannot run here fails all the same.
       - run: CI=false make ${{ matrix.target }}
-        env: {HANSE_TEST_HUGGING_FACE: "1"}
 
   vulnerabilities:
     strategy:

@@ -55,7 +55,6 @@ def buildah(tools: dict[str, Path], tmp_path: Path) -> Iterator[Callable[..., st
 
 
 @pytest.mark.promise("Five lines add a system library to Hanse's image")
-@pytest.mark.release
 def test_the_recipe_adds_a_library_that_a_package_loads(
     tools: dict[str, Path], buildah: Callable[..., str], tmp_path: Path
 ) -> None:

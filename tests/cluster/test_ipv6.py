@@ -43,7 +43,6 @@ async def _federate(lab_federation: federation.Federation) -> None:
 
 
 @pytest.mark.promise("IPv6-only clusters need no settings")
-@pytest.mark.release
 def test_a_training_runs_on_clusters_with_ipv6_only(clusters: trainings.Clusters) -> None:
     """Edges reach the hub and clients the aggregator; clients find their network restricted."""
     for edge in EDGES:

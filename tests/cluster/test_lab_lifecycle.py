@@ -85,7 +85,6 @@ def hanse(state: Path, *argv: str) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.promise("`hanse lab down` leaves nothing behind")
-@pytest.mark.release
 def test_up_status_down_leave_nothing_behind(state: Path, kubectl: Path) -> None:
     """Processes, namespaces, groups, mounts, rules, files are as before; a second `down` is harmless."""
     before = trace(NAME, state)

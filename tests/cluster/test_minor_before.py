@@ -21,7 +21,7 @@ from hanse.simulation.clusters import engine
 from tests.cluster import labs, searching
 from tests.cluster.conftest import print_step
 
-pytestmark = pytest.mark.full
+pytestmark = [pytest.mark.full, pytest.mark.weekly]
 
 _, BEFORE, *_ = releases.KUBERNETES
 ROOT = Path(__file__).resolve().parents[2]

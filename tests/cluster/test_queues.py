@@ -75,7 +75,6 @@ def finish(clusters: Clusters, name: str, team: str) -> str:
 @pytest.mark.parametrize(
     "release", [None, {"arrays": ["*"], "replyIntervalSeconds": 1}], ids=["plain", "filtered"]
 )
-@pytest.mark.release("plain")
 def test_a_team_borrows_a_gpu_until_the_other_team_needs_it(clusters: Clusters, release: Any) -> None:
     borrower, lender = (f"{role}-{'filtered' if release else 'plain'}" for role in ("borrower", "lender"))
     gpus = {"cardiology": 1, "oncology": 0}

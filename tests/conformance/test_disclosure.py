@@ -347,7 +347,6 @@ def test_the_laws_find_the_faults_of_release_040(runners, name: str) -> None:
 @pytest.mark.parametrize(
     "name", [name for name, fault in KNOWN_FAULTS.items() if fault[::3] == ("sklearn", "text")]
 )
-@pytest.mark.release("a name with nine visits")
 def test_an_earlier_template_gets_the_check_of_texts(runners, name: str) -> None:
     app, cohort, settings, _ = KNOWN_FAULTS[name]
     faults = find_faults(runners(app, "old", "new"), cohort, settings)
@@ -381,7 +380,6 @@ def test_ids_are_no_classes(runners, release: str) -> None:
 @pytest.mark.promise("No template reads a column that the dataset's owner keeps, whatever the hub sets")
 @pytest.mark.parametrize("release", ["old", "new"])
 @pytest.mark.parametrize("columns", [{"deny": ["Age"]}, {"allow": ["dose", "days", "outcome"]}])
-@pytest.mark.release("columns0-old", "columns1-new")
 def test_the_owners_list_holds_for_the_templates_of_both_releases(
     runners, release: str, columns: dict
 ) -> None:
@@ -407,7 +405,6 @@ def test_the_templates_of_release_050_still_give_results_and_refusals(runners) -
 
 @pytest.mark.full
 @pytest.mark.promise("A comparison runs at an edge of 0.4.0")
-@pytest.mark.release
 def test_a_comparison_gives_the_same_counts_at_an_earlier_edge(runners) -> None:
     counts = [
         next(

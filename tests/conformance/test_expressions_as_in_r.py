@@ -146,7 +146,6 @@ def is_same(theirs: str, ours: str) -> bool:
 
 @pytest.mark.promise("A study's expression has the value that it has in R")
 @pytest.mark.parametrize("seed", range(3))
-@pytest.mark.release("0")
 def test_each_drawn_expression_has_the_value_of_r(tmp_path: Path, seed: int) -> None:
     assert compare(tmp_path, earlier_releases.ROOT, seed) == ([], [])
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import itertools
 import os
 import random
 import shutil
@@ -10,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance import reference
 from tests.conformance.table import cells, conflicts, flower, simulation
 
 pytestmark = [pytest.mark.conformance, pytest.mark.process, pytest.mark.slow]
@@ -21,18 +19,6 @@ SAMPLE_CELLS = 14
 _SAMPLE = random.Random(os.environ["HANSE_TEST_SEED"]).sample(
     [cell.name for cell in cells.CELLS], SAMPLE_CELLS
 )
-_COVER = cells.choose_cover()
-
-
-def choose_marks(cell: cells.Cell) -> list[pytest.MarkDecorator]:
-    if cell.name in _SAMPLE:
-        return []
-    return [pytest.mark.full, pytest.mark.release] if cell in _COVER else [pytest.mark.full]
-
-
-def test_a_release_meets_each_app_and_each_pair_of_modes() -> None:
-    assert {cell.case.app for cell in _COVER} == {case.app for case in reference.CASES}
-    assert {cell.modes for cell in _COVER} == set(map(frozenset, itertools.combinations(cells.Mode, 2)))
 
 
 @pytest.fixture(scope="module")
@@ -45,7 +31,10 @@ def on_flower(flower_server: str, tmp_path_factory: pytest.TempPathFactory) -> f
 )
 @pytest.mark.parametrize(
     "cell",
-    [pytest.param(cell, id=cell.name, marks=choose_marks(cell)) for cell in cells.CELLS],
+    [
+        pytest.param(cell, id=cell.name, marks=() if cell.name in _SAMPLE else pytest.mark.full)
+        for cell in cells.CELLS
+    ],
 )
 def test_no_cell_is_silent(cell: cells.Cell, on_flower: flower.Flower, tmp_path: Path) -> None:
     expectation = on_flower.expectation(cell)

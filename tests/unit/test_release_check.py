@@ -203,28 +203,25 @@ def test_nothing_passes_with_changes_that_the_commit_lacks(clone: Clone) -> None
 
 
 @pytest.mark.parametrize(
-    ("marks", "manual", "advice"),
+    ("marks", "manual", "omitted"),
     [
-        ("slow", "", ""),
-        ("full release", "", ""),
-        ("torch release", "", ""),
-        ("full cluster", "It holds", "the mark `release`"),
-        ("torch", "It holds", "the mark `release`"),
-        ("full emulated", "", promises.MANUAL),
-        ("full emulated", "It holds", ""),
-        ("torch cluster", "It holds", ""),
+        ("slow", "", []),
+        ("full", "", []),
+        ("torch cluster", "", []),
+        ("full weekly", "", ["test_it.py", "It holds"]),
+        ("full weekly", "It holds", ["test_it.py"]),
+        ("full weekly", "test_it.py", ["It holds"]),
+        ("full weekly", "test_it.py shows that: It holds", []),
     ],
 )
-def test_a_promise_stays_weekly_only_with_a_reason_and_in_the_manual(
-    marks: str, manual: str, advice: str
-) -> None:
-    gaps = promises.find_gaps([promises.Case("test_it", frozenset(marks.split()), ("It holds",))], manual)
-    assert len(gaps) == bool(advice) and advice in "".join(gaps)
+def test_the_manual_admits_what_a_release_leaves_out(marks: str, manual: str, omitted: list[str]) -> None:
+    case = promises.Case("test_it.py::test_it", frozenset(marks.split()), ("It holds",))
+    assert [gap.split('"')[1] for gap in promises.find_gaps([case], manual)] == omitted
 
 
 @pytest.mark.slow
 def test_each_promise_is_checked_and_each_part_has_a_place() -> None:
-    """Otherwise only the next release would notice a promise without the mark `release`."""
+    """Otherwise only the next release would notice a weekly test that the manual omits."""
     program = (
         "from tools import promises; from tools.release_check import parts; cases = promises.collect(); "
         "promises.exit_on_gaps(cases); print(*parts.plan(cases, ''))"

@@ -84,7 +84,7 @@ def test_marks_choose_one_lane(has_marks: tuple[bool, ...]) -> None:
 
     for lanes in (*([one] for one in tool.LANES), tool.LANES):
         assert runs(tool.plan(tool.Findings(), lanes)) == (lane in lanes), lanes
-    assert runs(tool.plan(tool.Findings(), everything=True)) == (lane != "test-torch")
+    assert runs(tool.plan(tool.Findings(), everything=True)) == (not names["torch"])
 
 
 def test_ci_runs_all_lanes_in_one_call() -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import argparse
 import os
+import pickle
 import shutil
 import subprocess
 import sys
@@ -23,6 +24,11 @@ PROGRAMS = {
 """What the tests do not install themselves."""
 SELECTORS = ("ARGS", "CLUSTERS", "MAKEFLAGS", "PART", "PYTEST_ADDOPTS")
 """These variables could leave tests out, as could those that begin with HANSE_TEST_."""
+COLLECT = """
+import pickle, sys
+from tools import promises
+pickle.dump(promises.collect(may_skip_files=False), sys.stdout.buffer)
+"""
 
 
 def exit_on_unfit_machine() -> None:
@@ -47,12 +53,12 @@ def set_variables() -> None:
 
 
 def collect_cases() -> list[promises.Case]:
-    """The tests set variables when they load, which `make dist` must not see."""
-    variables = dict(os.environ)
-    cases = promises.collect()
-    os.environ.clear()
-    os.environ.update(variables)
-    return cases
+    """Return all tests. Some of their files load only in the environment with torch."""
+    command = [parts.TORCH_PYTHON, "-c", COLLECT]
+    done = subprocess.run(command, cwd=promises.ROOT, capture_output=True, check=False)
+    if done.returncode:
+        sys.exit(done.stderr.decode())
+    return list(pickle.loads(done.stdout))
 
 
 def obtain_cluster_programs() -> None:
@@ -76,7 +82,7 @@ def main() -> int:
         sys.exit(str(error))
 
     set_variables()
-    print("looking for a test of each promise", flush=True)
+    print("collecting the tests", flush=True)
     cases = collect_cases()
     promises.exit_on_gaps(cases)
     plan = parts.plan(cases, registry)
@@ -90,9 +96,8 @@ def main() -> int:
         check.run(names)
     except KeyboardInterrupt:
         print("\nThe check was interrupted.")
-    print(f"\nOf {len(promises.group_by_promise(cases))} promises, only a weekly test checks these:")
-    for promise in promises.find_weekly(cases):
-        print(f"    {promise}")
+    weekly = sum(case.lane == run_tests.WEEKLY for case in cases)
+    print(f"\nThe check omits {weekly} weekly tests, which {promises.MANUAL} lists.")
     print(f"\n{check.summarize()}")
     return 0 if check.has_passed(names) else 1
 

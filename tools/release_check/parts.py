@@ -10,17 +10,25 @@ from collections.abc import Sequence
 from tools import promises, run_tests
 
 CI, DIST, MODES = "ci", "dist", "modes"
-STAGES = ((DIST, MODES), ("kind", "federation", "local", "labs", "torch", "platforms"), (CI,))
+STAGES = (
+    (DIST,),
+    ("labs", "local", "federation", "kind", "platforms"),
+    ("torch-images", MODES),
+    ("torchvision", "torch"),
+    ("clinic-lora",),
+    (CI,),
+)
 """A stage begins when the one before has ended. In the second, mostly two labs run beside one other part.
 
-`dist` leaves a core to `modes`. `ci` is last because it is the least likely to fail: each change must
-pass it. It cannot overlap with `federation`, whose lab has the same name.
+A lab with torch needs 25 GB of disk, so each has a stage of its own. `ci` is last because it is the least
+likely to fail: each change must pass it. It cannot overlap with `federation`, whose lab has the same name.
 """
 WITHOUT_DIST = (CI, DIST, MODES)
 """These parts use no file of `make dist`."""
 PARTS_AT_ONCE = 3
 """A lab often waits, but its clusters use the CPU even then. So more parts at once take longer."""
 NAMES = tuple(name for stage in STAGES for name in stage)
+TORCH_PYTHON = ".venv-torch/bin/python"
 TIMEOUT_SECONDS = 3600
 """The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""
 
@@ -46,19 +54,22 @@ def plan(cases: Sequence[promises.Case], registry: str) -> dict[str, Part]:
         if case.lane == run_tests.RELEASE:
             node_ids[_choose_part(case)].append(case.node_id)
     for name, tests in node_ids.items():
-        python = ".venv-torch/bin/python" if name == "torch" else sys.executable
+        python = TORCH_PYTHON if name == "torch" else sys.executable
         options = ("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}")
         parts.append(Part(name, (python, "-m", "pytest", *options), tuple(tests)))
     return {part.name: part for part in parts}
 
 
 def _choose_part(case: promises.Case) -> str:
+    for name, title in run_tests.PARTS.items():
+        if title in run_tests.LARGE_TESTS and case.node_id.startswith(run_tests.LARGE_TESTS[title]):
+            return name
     if case.node_id.startswith("tests/cluster/on_kind/"):
         return "kind"
-    if "shared_lab" in case.marks:
-        return "federation"
+    if case.node_id.startswith(run_tests.FEDERATION):
+        return "federation" if "shared_lab" in case.marks else "labs"
     if "cluster" in case.marks:
-        return "labs" if case.node_id.startswith(run_tests.FEDERATION) else "platforms"
+        return "platforms"
     if "torch" in case.marks:
         return "torch"
     if case.node_id.startswith("tests/conformance/test_modes.py"):

@@ -76,7 +76,6 @@ def write_project(directory: Path, seed: int, *, has_packages: bool) -> projects
     return project
 
 
-@pytest.mark.release
 @pytest.mark.promise("Models and packages of all trainings together stay within an edge's bandwidth limit")
 def test_two_trainings_finish_under_one_limit_with_the_models_of_their_simulations(
     clusters: Clusters, bare: provider.Bare, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

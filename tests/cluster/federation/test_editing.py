@@ -26,7 +26,6 @@ def kubeconfig_of_a_member(clusters: Clusters, directory: Path) -> Path:
 
 
 @pytest.mark.promise("A data scientist adds a print(), runs one command, and reads the line")
-@pytest.mark.release
 def test_a_scientist_adds_a_print_and_reads_the_line(clusters: Clusters, tmp_path: Path) -> None:
     open_edge, filtered_edge = clusters.edges[:2]
     clusters.offer(open_edge, NAME, rules=[{"name": "open", "datasets": [NAME], "appOutput": "Allow"}])

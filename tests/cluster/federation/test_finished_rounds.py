@@ -103,7 +103,6 @@ def run_in_pod(clusters: Clusters, cluster: str, program: str) -> None:
 
 
 @pytest.mark.promise("A failure costs no finished round, and a failed training can go on")
-@pytest.mark.release
 def test_a_training_outlasts_an_edge_its_aggregator_its_store_and_its_failure(
     clusters: Clusters, tmp_path: Path
 ) -> None:

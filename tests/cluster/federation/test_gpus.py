@@ -42,7 +42,6 @@ def test_the_doctor_finds_it_before_any_training(clusters: Clusters, edge: str) 
     [{}, {"release": {"arrays": ["weights", "bias"], "maximumArrayBytes": 248}}],
     ids=["plain", "release"],
 )
-@pytest.mark.release("release")
 def test_the_status_names_the_cause(clusters: Clusters, edge: str, rule: dict) -> None:
     name = f"gpu-{len(rule)}"
     clusters.offer(edge, name, rules=[{"name": name, "effect": "Allow", "datasets": [name], **rule}])

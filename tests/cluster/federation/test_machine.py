@@ -74,7 +74,6 @@ def through_a_proxy(clusters: Clusters, site: sites.Site, behind_nat: tuple[str,
 @pytest.mark.parametrize(
     "case", ["plain", "packages-proxy", "masks", "packages-masks", "kill", "packages-masks-kill"]
 )
-@pytest.mark.release("packages-masks-kill")
 def test_the_model_is_that_of_the_simulation(
     clusters: Clusters, site: sites.Site, behind_nat: tuple[str, ...], tmp_path: Path, case: str
 ) -> None:

@@ -78,7 +78,6 @@ def load(image: str, url: str) -> dict[str, Any]:
 
 
 @pytest.mark.promise("The pods of a ModelService follow the load on a cluster, and no request fails")
-@pytest.mark.release
 def test_replicas_follow_the_load(clusters: Clusters, hub: labs.Cluster) -> None:
     """One `kubectl apply -k` trains and serves. Load rises and falls, and meanwhile a newer model takes over.
 

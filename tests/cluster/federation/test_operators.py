@@ -75,7 +75,6 @@ def faults(clusters: Clusters, *hub_options: str) -> dict[tuple[str, str], str]:
 
 @pytest.mark.promise("`hanse doctor` finds the faults of a running hub and edge")
 @pytest.mark.usefixtures("repair")
-@pytest.mark.release
 def test_ten_planted_faults_are_found(own_clusters: Clusters) -> None:
     clusters = own_clusters
 

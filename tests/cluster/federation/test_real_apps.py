@@ -32,7 +32,6 @@ def assert_trains_as_simulated(project: Project, clusters: Clusters) -> None:
 
 @pytest.mark.full
 @pytest.mark.promise("An app brings its packages and files, and trains after one hanse apply")
-@pytest.mark.release
 def test_lifelines_with_a_table_of_5_mb(clusters: Clusters, tmp_path: Path) -> None:
     project = project_of("survival", tmp_path / "lifelines", clusters)
     rows = (

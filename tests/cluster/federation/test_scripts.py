@@ -37,7 +37,6 @@ def declare_data(mine: Path, edge: str, number: int) -> dict[str, Any]:
 
 
 @pytest.mark.promise("Flower scripts train on a cluster and a machine, behind a release")
-@pytest.mark.release
 def test_the_model_is_the_one_that_the_scripts_compute(
     clusters: Clusters, site: sites.Site, tmp_path: Path
 ) -> None:

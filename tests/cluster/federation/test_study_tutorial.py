@@ -77,7 +77,6 @@ def sites(
 
 
 @pytest.mark.promise("The tutorial of a study works as written, up to real sites with four commands each")
-@pytest.mark.release
 def test_a_study_goes_from_a_file_to_real_sites(
     reader: manual.Shell, clusters: Clusters, sites: dict[str, machines.Site], tmp_path: Path
 ) -> None:

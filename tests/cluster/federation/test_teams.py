@@ -77,7 +77,6 @@ def apply_as(clusters: Clusters, kubeconfig: Path, team: str, names: list[str], 
 
 @pytest.mark.promise("One team's trainings do not keep another team from the edges")
 @pytest.mark.usefixtures("strict_clusters")
-@pytest.mark.release
 def test_two_teams_share_two_edges(clusters: Clusters, tmp_path: Path) -> None:
     for edge in EDGES:
         clusters.offer(edge, "heart", {"held-1": True})

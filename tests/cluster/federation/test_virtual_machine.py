@@ -25,7 +25,7 @@ from tests.process import machines as sites
 from tests.process.agent import service_guests
 from tests.process.installation import site_records
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3 * 3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.weekly, pytest.mark.timeout(3 * 3600)]
 
 place, archive, behind_nat = service_guests.place, site_records.archive, machine_sites.behind_nat
 

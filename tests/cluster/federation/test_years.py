@@ -175,7 +175,6 @@ def all_train(status: trainings.Manifest) -> bool:
 @pytest.mark.promise(
     "A training survives a new CA, a leak of its key, a new address, and drained and lost nodes"
 )
-@pytest.mark.release
 def test_a_training_lasts_through_the_years(clusters: Clusters, tmp_path: Path) -> None:
     if not isinstance(clusters.lab, provider.Bare):
         pytest.skip("only the bare provider has second nodes")

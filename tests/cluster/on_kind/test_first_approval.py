@@ -156,7 +156,6 @@ def shell(with_docker: manual.Shell, docker: engine.Engine, empty_clusters: obje
         yield with_docker
 
 
-@pytest.mark.release
 @pytest.mark.promise("A new owner joins, reads and approves code in a browser, and proves what has left")
 async def test_the_tutorial_works_as_written(shell: manual.Shell, tmp_path: Path) -> None:
     owner, program = Owner(shell), browser.program()

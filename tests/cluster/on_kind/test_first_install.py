@@ -87,7 +87,6 @@ def running(*command: object) -> Iterator[None]:
             process.kill()
 
 
-@pytest.mark.release
 @pytest.mark.usefixtures("empty_clusters")
 @pytest.mark.promise("Two commands install a hub")
 def test_two_commands_install_a_hub_on_kind(

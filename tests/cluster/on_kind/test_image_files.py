@@ -11,7 +11,7 @@ import pytest
 from hanse.distribution import images
 from tests.fakes import release_files
 
-pytestmark = [pytest.mark.full, pytest.mark.release]
+pytestmark = pytest.mark.full
 
 
 def read_configs(archive: Path) -> list[bytes]:

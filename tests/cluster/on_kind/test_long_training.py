@@ -336,7 +336,6 @@ def guest(docker: engine.Engine, place: Path) -> Iterator[guests.Guest]:
         yield debian
 
 
-@pytest.mark.release
 @pytest.mark.promise("The files of a release train a model")
 @pytest.mark.promise("A training continues while its hub and edges are upgraded and rolled back")
 @pytest.mark.promise("On real clusters the model is the same, whichever process or pod is killed")

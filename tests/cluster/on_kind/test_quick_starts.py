@@ -43,7 +43,6 @@ def without_hanse(request: pytest.FixtureRequest, provider: str) -> None:
 
 @pytest.mark.usefixtures("without_hanse")
 @pytest.mark.promise("The quick starts of the manual work as written")
-@pytest.mark.release("kind")
 def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     """Hub, edges and data scientist: from an empty machine to a model, a suspension, a refusal, a goodbye."""
     _, lab_up = blocks(PAGE, "1. Start the clusters")
@@ -121,7 +120,6 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
 
 
 @pytest.mark.promise("The quick starts of the manual work as written")
-@pytest.mark.release("kind")
 def test_the_tutorial_for_kind_works_as_written(reader: Shell, provider: str) -> None:
     page = "guide/three-clusters.md"
     headings = re.findall(r"^## (.*)$", (ROOT / "docs" / page).read_text(), re.MULTILINE)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import collections
 import dataclasses
 import enum
 import itertools
@@ -127,17 +126,3 @@ CELLS = (
     *(Cell(case, frozenset(modes)) for case in _apps() for modes in _columns(case)),
     *(Cell(case, frozenset(modes)) for case, columns in _variants() for modes in columns),
 )
-
-
-def choose_cover() -> list[Cell]:
-    """Return few cells in which each app and each pair of modes occurs."""
-    apps = list(_apps())
-    candidates = [cell for cell in CELLS if len(cell.modes) == 2 and cell.case in apps]
-    uses: collections.Counter[str | frozenset[Mode]] = collections.Counter()
-    cover = []
-    while candidates:
-        least_used = min(candidates, key=lambda cell: uses[cell.case.name] + uses[cell.modes])
-        cover.append(least_used)
-        uses.update([least_used.case.name, least_used.modes])
-        candidates = [cell for cell in candidates if not uses[cell.case.name] or not uses[cell.modes]]
-    return cover

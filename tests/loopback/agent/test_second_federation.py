@@ -56,7 +56,6 @@ async def until_rollback_is_refused(api: client.Client, name: str) -> None:
 
 @pytest.mark.full
 @pytest.mark.promise("A second agent leaves the admission policies of the first one in force")
-@pytest.mark.release
 def test_each_of_two_agents_is_protected_from_a_rollback(cluster: Terminal) -> None:
     def check_protection(namespace: str) -> None:
         name, rules = f"of-{namespace}", [{"name": "queued", "queue": {"name": "low"}}]

@@ -75,7 +75,7 @@ QUICK_SHAPES = ("overwriting: with its folder", "with a counter that it has read
 @pytest.mark.parametrize(
     "shape",
     [
-        pytest.param(name, marks=() if name in QUICK_SHAPES else (pytest.mark.full, pytest.mark.release))
+        pytest.param(name, marks=() if name in QUICK_SHAPES else pytest.mark.full)
         for name in script_shapes.FILE_SHAPES
     ],
 )
@@ -141,7 +141,7 @@ QUICK_DRAWS = ("np.random.shuffle(order)", "np.random.default_rng().shuffle(orde
     [
         *(pytest.param(code) for code in QUICK_DRAWS),
         *(
-            pytest.param(code, marks=(pytest.mark.full, pytest.mark.release))
+            pytest.param(code, marks=pytest.mark.full)
             for code in script_shapes.DRAWS
             if code not in QUICK_DRAWS
         ),

@@ -59,7 +59,6 @@ async def pods_answer(scene: kubernetes_hub.Scene) -> None:
 @pytest.mark.promise(
     "Flux reports a training as ready when its model is in service, and as failed if it fails"
 )
-@pytest.mark.release
 async def test_ready_follows_the_training(scene: kubernetes_hub.Scene, tmp_path: pathlib.Path) -> None:
     """With `wait: true`, as manifests/gitops/flux says. The next commit trains again, and that fails."""
     await asyncio.to_thread(foreign_kinds.apply, scene.plane, foreign_kinds.FLUX)

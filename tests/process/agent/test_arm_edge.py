@@ -81,7 +81,6 @@ def train(place: Path, first_python: Path | None) -> dict[str, np.ndarray]:
 
 
 @pytest.mark.full
-@pytest.mark.release
 @pytest.mark.skipif(platform.machine() != "x86_64", reason="the peers must be x86")
 @pytest.mark.promise("An Arm edge trains with x86 peers under secure aggregation")
 def test_an_arm_edge_gives_the_model_of_an_x86_one(tmp_path_factory: pytest.TempPathFactory) -> None:

@@ -40,7 +40,6 @@ def is_listening(path: Path) -> bool:
 
 @pytest.mark.full
 @pytest.mark.promise("On a machine, an app that fills the disk does not end the agent")
-@pytest.mark.release
 def test_the_agent_starts_on_a_full_disk_and_frees_it(tmp_path_factory: pytest.TempPathFactory) -> None:
     place = tmp_path_factory.mktemp("m")
     (place / "data").mkdir()

@@ -16,7 +16,6 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine]
 
 @pytest.mark.full
 @pytest.mark.promise("A client whose GPU does not work says why, and does not train on the CPU")
-@pytest.mark.release
 def test_a_workstation_after_a_boot(tmp_path_factory: pytest.TempPathFactory) -> None:
     place = tmp_path_factory.mktemp("m")
     (place / "data").mkdir()

@@ -35,7 +35,6 @@ def test_a_machine_without_bubblewrap_is_told_what_to_install_and_stays_as_it_is
 
 @pytest.mark.full
 @pytest.mark.promise("The service of a machine resumes a training after a restart and after an upgrade")
-@pytest.mark.release
 def test_the_service_from_joining_to_leaving(place: Path) -> None:
     guest = with_this_hanse(place)
     hub = sites.Hub(place / "hub", sites.write_training(place / "scenario", rounds=3, hold=2))
@@ -137,7 +136,6 @@ echo "outcomes: $(cat $state/limits/outcomes)"
 
 @pytest.mark.full
 @pytest.mark.promise("The tutorial takes an empty Debian to its first approval in ten commands")
-@pytest.mark.release
 def test_the_tutorial_works_as_written(place: Path) -> None:
     page = "edge/one-machine.md"
     headings = re.findall(r"^## (.*)$", (running.ROOT / "docs" / page).read_text(), re.MULTILINE)
@@ -183,7 +181,6 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
 
 @pytest.mark.full
 @pytest.mark.promise("The service of a machine limits a client's memory, CPUs and processes")
-@pytest.mark.emulated
 def test_limits_under_cgroup_v2(place: Path) -> None:
     guest = with_this_hanse(place)
     invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")

@@ -188,13 +188,11 @@ def train_through(place: Path, patch: pytest.MonkeyPatch, moments: tuple, rule: 
         pytest.param((*STARTING, HELD, *ANSWERING), RELEASE, id="long-release", marks=pytest.mark.full),
     ],
 )
-@pytest.mark.release("long", "long-release")
 def test_each_file_is_synced_or_disposable(tmp_path_factory, monkeypatch, moments: tuple, rule: dict) -> None:
     train_through(tmp_path_factory.mktemp("m"), monkeypatch, moments, rule)
 
 
 @pytest.mark.full
-@pytest.mark.release
 def test_an_edge_on_xfs_is_cut_from_its_join_to_the_end(tmp_path_factory, monkeypatch) -> None:
     train_through(
         tmp_path_factory.mktemp("m"), monkeypatch, (*JOINING, *STARTING, HELD, *ANSWERING), {}, on_xfs=True

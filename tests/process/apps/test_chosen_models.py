@@ -25,7 +25,6 @@ pytestmark = [pytest.mark.process, pytest.mark.slow]
 @pytest.mark.parametrize(
     "app", [name if name == "a strategy" else pytest.param(name, marks=pytest.mark.full) for name in APPS]
 )
-@pytest.mark.release("a strategy")
 def test_first_and_best_models_with_and_without_a_killed_aggregator(app: str, tmp_path: Path) -> None:
     """The second training starts with the model of the first. If its aggregator is killed in the middle and
     while it stores the model, model and card are the same.

@@ -168,7 +168,6 @@ def assert_velocity_was_kept(tmp_path) -> None:
 @pytest.mark.parametrize(
     "options", [pytest.param((), marks=pytest.mark.full), ("--pool",)], ids=["own", "pool"]
 )
-@pytest.mark.release("own")
 def test_a_script_that_overwrites_its_state_file_is_rehearsed_and_may_stop(tmp_path, options) -> None:
     limits = "--set", "spec.client.stopAfterIdleSeconds=600", "--set", "spec.client.maximumRestarts=0"
     run = simulate_script_with_a_file(tmp_path, *limits, *options)
@@ -179,7 +178,6 @@ def test_a_script_that_overwrites_its_state_file_is_rehearsed_and_may_stop(tmp_p
 
 
 @pytest.mark.full
-@pytest.mark.release
 def test_a_script_gets_past_a_crash_with_its_marker_and_the_instruction_points_to_the_cpu(tmp_path) -> None:
     run = simulate_script_with_a_file(tmp_path, crashes=True)
     assert "has reset the files of a message that was interrupted twice" in run.stderr

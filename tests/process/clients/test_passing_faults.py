@@ -75,7 +75,6 @@ def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(t
 @pytest.mark.full
 @pytest.mark.promise("A client that hangs beyond its deadline is restarted")
 @pytest.mark.parametrize("options", [(), ("--pool",)], ids=["processes", "pool"])
-@pytest.mark.release("processes")
 def test_a_client_that_hangs_takes_part_again(tmp_path: Path, options: tuple[str, ...]) -> None:
     """The ServerApp asks again after each deadline, until the edge answers."""
     edges = {"edge-1": {"behaviour": "hangs"}}

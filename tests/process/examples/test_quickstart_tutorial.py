@@ -66,7 +66,6 @@ def main(grid, context):
 
 
 @pytest.mark.torch
-@pytest.mark.release
 @pytest.mark.promise("The tutorial from a Flower quickstart works as written")
 def test_the_quickstart_trains_on_the_edges_images_under_the_owners_rules(tmp_path, start) -> None:
     app = tmp_path / "quickstart-pytorch"

@@ -47,7 +47,6 @@ def test_the_tutorial_for_scripts_prints_what_its_page_shows(tmp_path: Path) -> 
 
 @pytest.mark.torch
 @pytest.mark.promise("The tutorial for a PyTorch app works as written")
-@pytest.mark.release
 def test_the_tutorial_for_pytorch_prints_what_its_page_shows(tmp_path: Path) -> None:
     printed = "\n".join(follow("guide/pytorch-app.md", tmp_path))
     usual, slow = map(float, re.findall(r"^last round +accuracy (\S+)", printed, re.MULTILINE))

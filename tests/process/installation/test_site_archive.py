@@ -57,7 +57,6 @@ def test_no_program_needs_a_newer_glibc_than_rhel_9_has(archive: Path) -> None:
 
 
 @pytest.mark.promise("One file installs a machine that has no Python and no package index")
-@pytest.mark.release
 def test_a_machine_without_python_joins_trains_and_leaves(place: Path, archive: Path) -> None:
     guest = guests.Guest(place, ("bubblewrap",))
     guest.variables = {}

@@ -63,7 +63,6 @@ def environment(plan: Path) -> dict[str, str]:
         ),
     ],
 )
-@pytest.mark.release("aggregator-in-mid-training")
 def test_versions_next_to_each_other_train_together(
     case: str, tmp_path: Path, start: Any, undisturbed: dict[str, Any]
 ) -> None:

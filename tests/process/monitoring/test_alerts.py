@@ -70,7 +70,6 @@ def slow_series(scrapes: dict[int, Scrape]) -> dict[str, list[str]]:
 
 @pytest.mark.promise("No alert fires during a long, healthy training")
 @pytest.mark.parametrize("edges", [2, 4])
-@pytest.mark.release("2")
 def test_no_alert_fires_in_ten_hours_of_the_example(tmp_path: Path, edges: int) -> None:
     series = slow_series(scrapes_by_round(tmp_path, edges))
     drifts = [float(values[-1]) for name, values in series.items() if name.startswith("hanse_cluster_drift")]

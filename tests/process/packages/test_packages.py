@@ -137,9 +137,6 @@ def test_training_alone_uses_the_stored_lock(tmp_path: Path, variables: dict[str
 
 
 @pytest.mark.full
-@pytest.mark.skipif(
-    not os.environ.get("HANSE_TEST_HUGGING_FACE"), reason="HANSE_TEST_HUGGING_FACE is not set"
-)
 def test_a_pretrained_model_is_found_without_a_network(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -71,7 +71,6 @@ def reference(tmp_path_factory: pytest.TempPathFactory) -> judging.Reference:
 
 
 @pytest.mark.full
-@pytest.mark.release
 @pytest.mark.promise("A killed gate changes no model, and leaves no gap in the audit log")
 async def test_gates_are_killed_in_a_download_and_an_upload(
     tmp_path: Path, reference: judging.Reference

@@ -23,7 +23,6 @@ EDGES = ("edge-1", "edge-2", "edge-3")
 @pytest.mark.full
 @pytest.mark.promise("The CA is rotated during a training")
 @pytest.mark.promise("A machine takes part in masks, and the kill of its agent leaves the model as it is")
-@pytest.mark.release
 def test_masks_through_a_kill_and_a_rotation_of_the_ca(tmp_path_factory: pytest.TempPathFactory) -> None:
     place = tmp_path_factory.mktemp("m")
     scenario = sites.write_training(place / "scenario", rounds=3, hold=2, edges=3, privacy=masked.PRIVACY)
@@ -66,7 +65,6 @@ def test_masks_through_a_kill_and_a_rotation_of_the_ca(tmp_path_factory: pytest.
 @pytest.mark.full
 @pytest.mark.promise("A dataset's budget survives its renaming, and leaving and joining")
 @pytest.mark.promise("A reviewed trainer runs on a machine")
-@pytest.mark.release
 def test_a_reviewed_trainer_sees_all_persons_and_its_charge_stays(
     tmp_path_factory: pytest.TempPathFactory,
 ) -> None:

@@ -75,7 +75,6 @@ def test_copies_take_turns_with_their_state_while_the_aggregator_dies(tmp_path: 
 
 
 @pytest.mark.promise("The hospitals train with epsilon 3 for each patient")
-@pytest.mark.release
 def test_the_hospitals_learn_with_120_copies(tmp_path: Path) -> None:
     privacy = simulated(tmp_path, HOSPITALS, "--private")["privacy"]
     assert [(budget["spentEpsilon"], budget["leftEpsilon"]) for budget in privacy["budgets"]] == [

@@ -64,7 +64,6 @@ def person(trainer: Any, *ages: float) -> Any:
 
 @pytest.mark.promise("Whatever weights the hub sends, one person adds one clipped vector to a trainer's sum")
 @pytest.mark.parametrize("scale", [1, 1e-42, 1e4, 1e19, 1e38, math.inf, math.nan])
-@pytest.mark.release
 def test_a_person_changes_nothing_of_the_others(gradients: Any, scale: float) -> None:
     trainer = gradients(
         "nn.Sequential(nn.Linear(features, 9), nn.Dropout(), nn.Tanh(), nn.Linear(9, outputs))"
@@ -158,7 +157,6 @@ def test_a_regression_trains_under_masks_through_a_crash_and_answers(tmp_path: P
 @pytest.mark.timeout(1800)
 @pytest.mark.promise("The private template reaches an accuracy of 0.87 on digits at epsilon 3")
 @pytest.mark.parametrize("runs", [4, 10])
-@pytest.mark.release("4")
 def test_four_edges_learn_digits_at_epsilon_3(tmp_path: Path, runs: int) -> None:
     """Policy, division, app, and the gate's step with its ledger are the real ones. Scales are public.
 

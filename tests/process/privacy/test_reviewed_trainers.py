@@ -27,7 +27,6 @@ INITIAL_ARRAYS = federations.INITIAL_ARRAYS.partition("def arrays")[0] + (
 @pytest.mark.full
 @pytest.mark.promise("Reviewed trainers share their noise under masks, and train together with copies")
 @pytest.mark.parametrize("has_copies", [False, True])
-@pytest.mark.release("True")
 def test_the_model_has_the_charged_noise_despite_a_crash(tmp_path: Path, has_copies: bool) -> None:
     masks = {"secureAggregation": {"knownMembers": 3}}
     rules = {edge: [RULE | {"privacy": masks | {"trainer": "Reviewed"}}] for edge in federations.honest(3)}

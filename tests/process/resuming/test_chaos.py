@@ -41,7 +41,6 @@ REGRESSIONS = [
 
 @pytest.mark.promise("Random faults change no model and repeat no finished work")
 @pytest.mark.parametrize("seed", [1, *(pytest.param(n, marks=pytest.mark.full) for n in range(2, RUNS + 1))])
-@pytest.mark.release("1", "2", "3")
 def test_injured_federations_end_as_undisturbed_ones(seed: int, tmp_path: Path) -> None:
     """Each with the same model or a documented reason, and no finished work is done again."""
     command = ["--seed", str(seed), "--runs", "1", "--keep", str(tmp_path / "kept"), "-o", "json"]

@@ -164,7 +164,6 @@ def test_the_same_model_from_a_snapshot(strategy: str, tmp_path: Path, start: An
 
 
 @pytest.mark.promise("The journal does not grow with the number of rounds")
-@pytest.mark.release
 def test_neither_the_journal_nor_going_on_grows_with_the_rounds(tmp_path: Path, start: Any) -> None:
     """Of 40 rounds with 64 MB of replies the journal never has a third, and few are aggregated again."""
     rounds, mega = 40, 1_000_000

@@ -44,7 +44,6 @@ def train(message, context):
 
 @pytest.mark.promise("A restarted client draws the random numbers of an unbroken one")
 @pytest.mark.parametrize("layout", ["--no-pool", pytest.param("--pool", marks=pytest.mark.full)])
-@pytest.mark.release("--no-pool")
 def test_a_crash_and_a_resume_change_no_random_number(tmp_path: Path, start: Starter, layout: str) -> None:
     """A client is killed between an answer and its reply. Later both are interrupted in a message."""
     signals, results = tmp_path / "signals", tmp_path / "results"

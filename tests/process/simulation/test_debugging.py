@@ -117,7 +117,6 @@ def test_both_apps_stop_in_the_terminal(tmp_path: Path) -> None:
 @pytest.mark.full
 @pytest.mark.promise("No deadline runs while an app waits at a breakpoint")
 @pytest.mark.parametrize("option", ["--no-pool", "--pool"])
-@pytest.mark.release("--no-pool")
 def test_no_deadline_runs_at_a_breakpoint(tmp_path: Path, option: str) -> None:
     """Those of the round, of a release and of --timeout. Afterwards the round's deadline runs again."""
     release = {

@@ -12,7 +12,7 @@ from hanse.lab.bare import system
 from tests.fakes import guests
 from tests.process.agent import service_guests
 
-pytestmark = [*service_guests.pytestmark, pytest.mark.full, pytest.mark.emulated]
+pytestmark = [*service_guests.pytestmark, pytest.mark.full]
 place = service_guests.place
 
 SET_UP = """

@@ -61,7 +61,6 @@ def compare_with_pipeline(results: Path) -> None:
 
 
 @pytest.mark.promise("The result of the template `images` loads with `pipeline`")
-@pytest.mark.release
 def test_a_last_layer_answers_alike_in_pipeline_and_server(tmp_path: Path) -> None:
     write_base(tmp_path / "base")
     generator = np.random.default_rng(1)

@@ -231,7 +231,6 @@ def test_a_killed_aggregator_goes_on_from_a_snapshot(
 
 @pytest.mark.full
 @pytest.mark.promise("A project of an earlier template keeps running, and its report warns of its split")
-@pytest.mark.release
 def test_a_project_of_release_030_runs_and_its_report_warns(tmp_path: Path) -> None:
     old = earlier_releases.checkout(earlier_releases.WITH_PACKAGES, tmp_path)
     words = ["new", str(tmp_path / "study"), "--template", "sklearn"]
@@ -264,7 +263,6 @@ def test_the_pooled_model_is_the_federated_one_and_each_edge_can_be_left_out(
 @pytest.mark.full
 @pytest.mark.conformance
 @pytest.mark.promise("The templates agree with scikit-learn on public tables")
-@pytest.mark.release
 def test_public_tables_get_the_answer_of_scikit_learn() -> None:
     tables = [
         word for name in ("Stat2Data/Titanic", "datasets/iris", "MASS/birthwt") for word in ("--table", name)

@@ -120,7 +120,6 @@ def test_only_the_edge_that_returns_the_model_unchanged_gets_a_warning(tmp_path:
 @pytest.mark.promise(
     "A project of 0.10.0 keeps its model and figures, and so does a new one without the settings"
 )
-@pytest.mark.release
 def test_without_the_settings_the_model_is_that_of_the_last_release(project: Path, tmp_path: Path) -> None:
     old = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path)
     words = ["--partition", str(tmp_path / "t.csv"), "--by", "plant"]

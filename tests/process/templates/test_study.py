@@ -392,7 +392,6 @@ def trial(tmp_path: Path) -> Path:
 
 @pytest.mark.full
 @pytest.mark.promise("A study gives the same table with the masks and the release of its handout")
-@pytest.mark.release
 def test_masks_a_release_and_a_restart_change_no_estimate(study, trial: Path, tmp_path: Path) -> None:
     for words in (("simulate", "trial", "--pool"), ("handout", "trial", "--masks")):
         ended = command(tmp_path, *words)

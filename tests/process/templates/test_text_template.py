@@ -73,7 +73,6 @@ def ask_server(results: Path) -> dict[str, Any]:
 
 
 @pytest.mark.promise("From a table of texts, three commands give a directory that `pipeline` loads")
-@pytest.mark.release
 def test_a_classifier_answers_alike_in_pipeline_and_server_and_trains_under_masks(tmp_path: Path) -> None:
     project = create(tmp_path, "bert", label="team")
     configure(project, lora_alpha=32, learning_rate=0.008, batch_size=3, local_epochs=2)

@@ -126,7 +126,6 @@ async def test_a_rotation_and_a_replacement_leave_the_model_as_it_is(
 
 
 @pytest.mark.promise("An edge of 0.2.0 trains on while the CA is rotated")
-@pytest.mark.release
 async def test_an_edge_of_an_earlier_release_works_with_the_new_ca(
     tmp_path: Path, undisturbed_model: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

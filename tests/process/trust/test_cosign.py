@@ -20,7 +20,6 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 @pytest.mark.promise("The manual's cosign commands work in both directions, without Sigstore's servers")
-@pytest.mark.release
 def test_the_commands_of_the_manual_work(tmp_path: Path) -> None:
     if not (cosign := conda.program("cosign")):
         pytest.skip("there is no cosign; install it, or micromamba")

@@ -38,10 +38,7 @@ def needs_torch(image: str) -> bool:
 @pytest.mark.linux
 @pytest.mark.parametrize(
     "image",
-    [
-        pytest.param(image, marks=[pytest.mark.torch, pytest.mark.release] if needs_torch(image) else [])
-        for image in TARGETS
-    ],
+    [pytest.param(image, marks=[pytest.mark.torch] if needs_torch(image) else []) for image in TARGETS],
 )
 def test_each_package_of_an_image_has_its_requirements(image: str) -> None:
     packages = list_packages(image)
