@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import math
+import re
 import shlex
 import shutil
 import sys
@@ -11,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
+from rich import cells
 from rich.console import Console
 
 from federation.api import sentences
@@ -39,6 +41,11 @@ _LABEL_WIDTH = 13
 _DRILL_ROUND = 3
 _MOST_PRINTED_LINES = 40
 _MOST_SENTENCES = 8
+_REMARKS = {
+    **dict.fromkeys(("next", "or", "then"), re.compile(r"    # [^#]*$")),
+    "results": re.compile(rf" \([^(]*{re.escape(outcomes.REPORT_FILE)}[^(]*\)$"),
+}
+"""By a line's label: the comment on a command, or the files of a directory."""
 _TRACEBACK_LINES = ('  File "', "    ")
 
 
@@ -124,7 +131,7 @@ def show(
         *([("continue", continuation)] if continuation else []),
         *(_next_after_brief(outcome) if is_brief else _next(outcome, request, drilled)),
     ):
-        _print_whole(console, _label(label, text))
+        _print_with_remark(console, label, text)
 
 
 def _label(label: str, text: str) -> str:
@@ -134,6 +141,17 @@ def _label(label: str, text: str) -> str:
 def _print_whole(console: Console, line: str) -> None:
     """Print a command, a path or code on one line, so that it can be copied."""
     console.print(line, highlight=False, markup=False, emoji=False, soft_wrap=True)
+
+
+def _print_with_remark(console: Console, label: str, text: str) -> None:
+    """Print a command or a path. A remark that the terminal would cut goes below it."""
+    line = _label(label, text)
+    remark = _REMARKS[label].search(line) if label in _REMARKS else None
+    if remark and console.is_terminal and cells.cell_len(line) > console.width:
+        _print_whole(console, line[: remark.start()])
+        wrapping.print_prose(console, _label("", remark[0].strip()), _LABEL_WIDTH)
+    else:
+        _print_whole(console, line)
 
 
 def _draw_in_terminal(

@@ -254,7 +254,19 @@ def test_terminal_gets_wrapped_prose_and_whole_commands(tmp_path: Path) -> None:
     assert all(len(line) <= 60 for line in text.splitlines() if str(tmp_path) not in line)
     assert WARNING in " ".join(text.split())
     assert "`hanse new --time day`" in text
-    assert f"hanse report {tmp_path} " in text
+    assert f"hanse report {tmp_path}\n             # all details\n" in text
+
+
+def test_terminal_cuts_no_remark_on_a_command_or_a_directory(tmp_path: Path) -> None:
+    run = tmp_path / "first (old) run"
+    run.mkdir()
+    in_log = summarize_table(run, is_verbose=True)
+    in_terminal = summarize_table(run, is_verbose=True, is_terminal=True)
+
+    assert f"results      {run}\n             (card.json, " in in_terminal
+    assert f"results      {run} (card.json, " in in_log
+    assert not [line for line in in_terminal.splitlines() if len(line) > 60 and "    # " in line]
+    assert in_terminal.split() == in_log.split()
 
 
 @pytest.mark.parametrize("empty", [0, 2])
