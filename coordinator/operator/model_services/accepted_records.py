@@ -57,11 +57,11 @@ class AcceptedRecords:
 
     async def refresh(self) -> None:
         """Read all records. Nothing watches them, so the hub calls this from time to time."""
-        known = dict(self._records)
+        records_before = dict(self._records)
         listing = await self._store.list("ConfigMap", labels=cluster_objects.selector(COMPONENT))
         listed = {stores.key_of(config_map): _parse(config_map) for config_map in listing.items}
-        for key in known.keys() | listed.keys():
-            if self._records.get(key) is known.get(key):  # otherwise `keep` has written it meanwhile
+        for key in records_before.keys() | listed.keys():
+            if self._records.get(key) is records_before.get(key):  # otherwise `keep` has written it meanwhile
                 self._note(key, listed.get(key))
 
     async def find(

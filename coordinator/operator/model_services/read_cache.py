@@ -110,13 +110,13 @@ class ReadCache:
         """Drop the answers that this object is in, or could be in."""
         self._changes += 1
         now, place = asyncio.get_running_loop().time(), (key.kind, key.namespace)
-        others = {
+        valid_answers = {
             query: answer
             for query, answer in self._answers.pop(place, {}).items()
             if query.name not in ("", key.name) and now < answer.expires_at
         }
-        if others:
-            self._answers[place] = others
+        if valid_answers:
+            self._answers[place] = valid_answers
 
     def _store(self, kind: str, namespace: str, query: _Query, content: Any) -> None:
         is_watched = kind in WATCHED_LABELS

@@ -437,11 +437,13 @@ def _mount_claim(claim: str) -> interface.Mount:
 
 
 def _mount_models(access: ModelAccess) -> list[interface.Mount]:
-    whole = _mount_claim(access.claim)
-    mounts = [dataclasses.replace(whole, sub_path=access.workspace)]
+    claim_mount = _mount_claim(access.claim)
+    mounts = [dataclasses.replace(claim_mount, sub_path=access.workspace)]
     for name, path in {**access.writable, **access.read_only}.items():
         is_read_only = name in access.read_only
-        mounts.append(dataclasses.replace(whole, path=MODELS / name, sub_path=path, read_only=is_read_only))
+        mounts.append(
+            dataclasses.replace(claim_mount, path=MODELS / name, sub_path=path, read_only=is_read_only)
+        )
     return mounts
 
 
