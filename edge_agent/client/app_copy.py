@@ -72,7 +72,7 @@ class AppCopy:
         """Call it once the saved state is open."""
         if self.is_unused and not strict_paths.exists(self._unused_mark):
             with contextlib.suppress(OSError):  # the copy then counts as used
-                durable.replace(self._unused_mark, b"")
+                durable.replace(self._unused_mark, b"", 0o600)
 
     def mark_used(self) -> None:
         """Call it before each message. The mark keeps its time. Raises: OSError."""
