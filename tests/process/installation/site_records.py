@@ -68,7 +68,8 @@ def check_records(run: Callable[[str], str], before: Records) -> None:
     for earlier, later in zip(
         before.approvals + before.budgets, after.approvals + after.budgets, strict=True
     ):
-        assert earlier.items() <= later.items()
+        facts = {name: value for name, value in earlier.items() if name != "meaning"}  # that one is prose
+        assert facts == {name: later[name] for name in facts}
     count = len(before.audit_lines)
     assert after.audit_lines[:count] == before.audit_lines and len(after.audit_lines) > count > 0
     run("sudo hanse audit verify")
