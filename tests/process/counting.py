@@ -112,8 +112,8 @@ def ask(grid, what, number, model):
     return sorted(replies, key=lambda reply: reply.metadata.src_node_id)
 '''
 
-LARGE_MODEL = federations.SERVER_APP.replace("np.zeros((4, 3)", "np.zeros((1_500_000, 1)")
-"""A model of 6 MB."""
+LARGE_MODEL = federations.SERVER_APP.replace("np.zeros((4, 3)", "np.zeros((6_000_000, 1)")
+"""A model of 24 MB. A smaller reply may arrive whole before the aggregator can record a part of it."""
 
 
 def scenario(tmp_path: Path, signals: Path, server_app: str = federations.SERVER_APP) -> Path:

@@ -22,7 +22,7 @@ READS_A_NETWORK_DISK = federations.SERVER_APP.replace(
 )
 """Its second run fails."""
 
-FAILS_AFTER_ITS_ROUNDS = counting.LARGE_MODEL.replace("1_500_000", "100_000") + "    raise KeyError(1)\n"
+FAILS_AFTER_ITS_ROUNDS = counting.LARGE_MODEL.replace("6_000_000", "100_000") + "    raise KeyError(1)\n"
 
 
 @pytest.mark.promise("An error while the ServerApp repeats its rounds costs none of them")
