@@ -131,5 +131,10 @@ async def test_a_running_client_gives_way_to_copies_and_never_returns(tmp_path: 
         await running.ended(client)
         await waiting.until_async(lambda: any((tmp_path / "edge-1-state").glob("clients/*/copy-1")))
         declare()
-        status = await running.until(lambda status: status["clusters"][0]["state"] == "Refused")
-    assert "start another training" in status["clusters"][0]["message"]
+        status = await running.until(lambda status: "start another training" in str(status["clusters"][0]))
+    # The hub waits, because the owner may restore the dataset.
+    assert (status["clusters"][0]["state"], status["clusters"][0]["reason"]) == (
+        "Waiting",
+        "DatasetUnavailable",
+    )
+    assert (tmp_path / "logs/edge-1.log").read_text().count('"client started"') == 2
