@@ -115,7 +115,8 @@ def test_each_site_answers_with_the_best_model(clusters: Clusters, places: dict[
 
     for place in places.values():
         tell = "import os, signal; os.kill(1, signal.SIGTERM)"
-        place.kubectl("exec", LOAD, "-n", LOAD, "--", "python3", "-c", tell)
+        # The container may exit before this command does, which kills it.
+        place.kubectl("exec", LOAD, "-n", LOAD, "--", "python3", "-c", tell, check=False)
         summary = json.loads(place.ended(LOAD, LOAD))
         assert summary["failed"] == 0, (place.name, summary)
         assert summary["versions"].keys() == {"20", "21"}

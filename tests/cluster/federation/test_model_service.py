@@ -96,7 +96,8 @@ def test_replicas_follow_the_load(clusters: Clusters, hub: labs.Cluster) -> None
 
     def signalled(name: str) -> None:
         tell = f"import os, signal; os.kill(1, signal.{name})"
-        hub.kubectl("exec", LOAD, "-n", NAMESPACE, "--", "python3", "-c", tell)
+        # After SIGTERM, the container may exit before this command does, which kills it.
+        hub.kubectl("exec", LOAD, "-n", NAMESPACE, "--", "python3", "-c", tell, check=name != "SIGTERM")
 
     authority = certificates.Authority()
     own, caller = identity.CoordinatorIdentity("hanse.local"), identity.ClusterIdentity("hanse.local", "ward")
