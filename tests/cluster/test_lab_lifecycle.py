@@ -165,6 +165,7 @@ def test_a_simulation_that_is_ended_while_its_clusters_come_up_leaves_nothing(
             pytest.fail(f"the simulation never brought its clusters up: {process.stderr.read()}")
         process.send_signal(signal.SIGTERM)
         _, stderr = process.communicate()
-    assert stderr == "hanse: interrupted; every process was stopped\n"
+    note, *rest = stderr.splitlines()
+    assert "--edges 1 leaves out" in note and rest == ["hanse: interrupted; every process was stopped"]
     assert process.returncode == output.INTERRUPTED
     assert trace(engine.LAB, state) == before
