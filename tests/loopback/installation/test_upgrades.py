@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import shlex
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -105,6 +106,12 @@ async def attach_claim(cluster: labs.Cluster) -> None:
         assert attaching.cancel()
 
 
+def read_removal_of_probe() -> list[str]:
+    notes = (ROOT / "docs/operate/older-versions.md").read_text("utf-8").replace("\\\n", "")
+    (line,) = (line for line in notes.splitlines() if "readinessProbe" in line)
+    return shlex.split(line)[1:]
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("form", ["file", "kustomize"])
 @pytest.mark.parametrize("commit", [FIRST, WITH_CHARTS])
@@ -129,8 +136,15 @@ def test_kubectl_upgrades_and_rolls_back(
     edited = {"config.json": '{"trust_domain": "clinics.example"}'}
     cluster.kubectl("patch", *SETTINGS, "-p", json.dumps({"data": edited}))
 
-    for source in sorted(dist.iterdir()) if form == "file" else new_sources:
-        cluster.kubectl(*earlier_releases.kubectl_upgrade(source))
+    def upgrade() -> None:
+        for source in sorted(dist.iterdir()) if form == "file" else new_sources:
+            cluster.kubectl(*earlier_releases.kubectl_upgrade(source))
+
+    if commit == FIRST:
+        with pytest.raises(AssertionError, match="may not specify more than 1 handler type"):
+            upgrade()
+        cluster.kubectl(*read_removal_of_probe())
+    upgrade()
     assert cluster.get(*SETTINGS)["data"] == edited
     for side in NAMESPACES:
         (deployment,) = (
