@@ -24,6 +24,9 @@ THREADS: Final = (
 )
 """The variables of the libraries that ignore OPENMP."""
 
+CPU_KERNELS: Final = ("OPENBLAS_CORETYPE", "OPENBLAS_L2_SIZE")
+"""Where OpenBLAS misjudges a processor, these choose its routines. They change the last bits of results."""
+
 OFFLINE: Final[Mapping[str, str]] = {
     "HF_HUB_OFFLINE": "1",
     "HF_DATASETS_OFFLINE": "1",

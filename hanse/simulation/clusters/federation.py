@@ -8,12 +8,15 @@ from __future__ import annotations
 
 import asyncio
 import json
+import os
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
 import yaml
 
+from federation.runtime import pod_defaults
+from federation.system import library_settings
 from federation.wire import addresses
 from hanse.installed import bundled
 from hanse.lab import base
@@ -107,6 +110,20 @@ class Federation:
         arguments = ("--token", token["token"], "--ca-hash", token["caHash"], "--name", edge)
         await self.hanse(edge, "join", self.hub_address, *arguments, "--registry", REGISTRY, "--apply")
         self._on_progress(f"{edge} joined")
+        await self._pass_on_cpu_kernels(edge)
+
+    async def _pass_on_cpu_kernels(self, edge: str) -> None:
+        """The edge's pods run on this machine's processor, so its clients need the same settings for it."""
+        if names := [name for name in library_settings.CPU_KERNELS if os.environ.get(name)]:
+            variables = [{"name": name, "value": os.environ[name]} for name in names]
+            config_map = {
+                "apiVersion": "v1",
+                "kind": "ConfigMap",
+                "metadata": {"name": pod_defaults.CONFIG_MAP, "namespace": EDGE_NAMESPACE},
+                "data": {pod_defaults.KEY: yaml.safe_dump({"env": variables})},
+            }
+            await self.apply(edge, [config_map])
+            self._on_progress(f"the clients of {edge} get this machine's {' and '.join(names)}")
 
     async def join_all(self, edges: Sequence[str]) -> None:
         self._on_progress(f"joining {len(edges)} {'edge' if len(edges) == 1 else 'edges'}")
