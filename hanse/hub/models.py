@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime as dt
+import os
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
@@ -43,11 +44,12 @@ def of_simulations(session: Session) -> list[Listed]:
 def find_simulation(session: Session, typed: str, namespace: str) -> Path | None:
     """Return the simulation whose model `hanse models fetch` copies; None for a training on the hub.
 
-    With a cluster, only a path means a simulation, so that no simulated model passes for the hub's.
+    With a cluster, only a path means a simulation, so that no simulated model passes for the hub's. A
+    KUBECONFIG counts as a cluster even if its file is missing.
     """
     if namespace:
         return None
-    if not session.names_cluster and not session.has_cluster():
+    if not (session.names_cluster or os.environ.get("KUBECONFIG") or session.has_cluster()):
         source = run_finder.find(session, typed, "", with_model=True)
         return source if isinstance(source, Path) else None
     # A directory that was fetched before often has the training's name.

@@ -152,6 +152,17 @@ def test_fetch_takes_only_a_path_for_a_simulation_if_there_is_a_cluster(
     assert Path("heart-2/model.safetensors").read_bytes() == b"weights"
 
 
+def test_fetch_takes_no_simulation_for_a_hub_whose_kubeconfig_is_missing(
+    simulated: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBECONFIG", "typo")
+
+    result = invoke("lab/heart", "--to", "out")
+
+    assert result.exit_code == 2 and "there is no kubeconfig at typo" in result.stderr
+    assert not Path("out").exists()
+
+
 def test_fetch_refuses_a_changed_model_and_keeps_the_run_as_a_target(simulated: Path) -> None:
     assert invoke("heart", "--to", str(simulated)).exit_code == 0
     assert (simulated / "model.safetensors").read_bytes() == b"weights"
