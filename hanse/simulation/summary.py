@@ -46,7 +46,6 @@ _REMARKS = {
     "results": re.compile(rf" \([^(]*{re.escape(outcomes.REPORT_FILE)}[^(]*\)$"),
 }
 """By a line's label: the comment on a command, or the files of a directory."""
-_TRACEBACK_LINES = ('  File "', "    ")
 
 
 def curves(outcome: outcomes.Outcome, phase: str = "") -> dict[str, list[tuple[int, float]]]:
@@ -117,8 +116,10 @@ def show(
         or outcome.message
     ):
         wrapping.print_prose(console, message.partition("\n")[0])
+    has_tracebacks = False
     for line in problems(outcome):
-        if line.startswith(_TRACEBACK_LINES):
+        has_tracebacks = has_tracebacks or not line  # an empty line precedes each
+        if has_tracebacks and line.startswith(" "):
             _print_whole(console, line)
         else:
             wrapping.print_prose(console, line, 4 if line.startswith(" ") else 0)
@@ -254,13 +255,16 @@ def _lines(
 
 
 def _drop_details(use: data_use.DataUse) -> data_use.DataUse:
-    """Keep what was left out, the warnings, and the note on convergence, which explains an early end."""
+    """Keep what was left out, the warnings, and the note on how the model was fitted."""
     return dataclasses.replace(
         use,
         task="",
         columns=tuple(group for group in use.columns if not group.used),
         files=tuple(group for group in use.files if group.reason or not group.used),
-        notes=tuple(f"{note.split('. ')[0].removesuffix('.')}." for note in use.notes if "converged" in note),
+        notes=(
+            *(f"{note.split('. ')[0].removesuffix('.')}." for note in use.notes if "converged" in note),
+            *(note for note in use.notes if "took gradient steps" in note),
+        ),
         warnings=tuple(withheld_data.merge_warnings(use.warnings)),
     )
 
@@ -406,7 +410,7 @@ def _explain_copies(privacy: dict[str, Any]) -> str:
 
 def _next_after_brief(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
     run, hanse = shlex.quote(_shown_results(outcome)), _tool("hanse")
-    yield "next", f"{hanse} report {run}    # all details"
+    yield "next", f"{hanse} report {run}    # the details, which -v shows too"
     yield "or", f"{hanse} ui {run}    # each round"
     if edges := sorted(outcome.personalState.get("clusters", ())):
         yield "or", f"{hanse} serve {run} --edge {edges[0]}    # query an edge's own model"

@@ -1,5 +1,6 @@
 """The summary at the end of a simulation, and its curves."""
 
+import ast
 import io
 import json
 import shlex
@@ -244,7 +245,7 @@ def test_a_brief_summary_says_how_to_query_an_edges_own_model(tmp_path: Path) ->
     screen = io.StringIO()
     summary.show(Console(file=screen), outcome(results=str(tmp_path), personalState=personal), HERE)
 
-    assert "all details" in screen.getvalue()
+    assert "the details" in screen.getvalue()
     assert f"serve {tmp_path} --edge ulm" in screen.getvalue()
 
 
@@ -254,7 +255,32 @@ def test_terminal_gets_wrapped_prose_and_whole_commands(tmp_path: Path) -> None:
     assert all(len(line) <= 60 for line in text.splitlines() if str(tmp_path) not in line)
     assert WARNING in " ".join(text.split())
     assert "`hanse new --time day`" in text
-    assert f"hanse report {tmp_path}\n             # all details\n" in text
+    assert f"hanse report {tmp_path}\n             # the details, which -v shows too\n" in text
+
+
+def test_a_brief_summary_says_if_the_model_only_approximates_the_pooled_one(tmp_path: Path) -> None:
+    template = Path(__file__).parents[4] / "simulations/templates/sklearn/app/tabular/model.py"
+    (note,) = (
+        node.value
+        for node in ast.walk(ast.parse(template.read_text()))
+        if isinstance(node, ast.Constant) and "only if the edges are alike" in str(node.value)
+    )
+    use = {"columns": [{"names": ["area"], "used": True}], "notes": [note]}
+    (tmp_path / outcomes.CARD_FILE).write_text(json.dumps({"data_use": use}))
+    screen = io.StringIO()
+    summary.show(Console(file=screen), outcome(results=str(tmp_path)), HERE)
+
+    assert note in screen.getvalue() and "sha256" not in screen.getvalue()
+
+
+def test_terminal_gets_an_apps_error_whole() -> None:
+    error = "RuntimeError: Create the table with: python -m starter.prepare --input /data/raw/prices.csv"
+    failed = {"name": "ulm", "state": "Failed", "reason": "ClientAppFailed", "message": f"app.py:3: {error}"}
+    screen = io.StringIO()
+    console = Console(file=screen, width=60, force_terminal=True, color_system=None)
+    summary.show(console, outcome(state="Failed", model=None, clusters=[failed]), HERE)
+
+    assert f"  {error}" in screen.getvalue().splitlines()
 
 
 def test_terminal_cuts_no_remark_on_a_command_or_a_directory(tmp_path: Path) -> None:
