@@ -126,6 +126,8 @@ class Federation:
             self._on_progress(f"the clients of {edge} get this machine's {' and '.join(names)}")
 
     async def join_all(self, edges: Sequence[str]) -> None:
+        if not edges:
+            return
         self._on_progress(f"joining {len(edges)} {'edge' if len(edges) == 1 else 'edges'}")
         await asyncio.gather(*(self.join(edge) for edge in edges))
 
