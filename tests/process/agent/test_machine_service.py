@@ -214,6 +214,7 @@ def test_sandboxes_under_the_profile_for_apparmor(place: Path) -> None:
 
 def check_limits(guest: guests.Guest, preparation: str = "") -> str:
     shutil.copy(Path(__file__).with_name("limits_in_a_service.py"), guest.path("/srv/limits.py"))
+    guest.path("/var/lib/hanse/situation.json").unlink(missing_ok=True)  # the container's, from the join
     console = guest.run_virtual_machine(preparation + IN_THE_VIRTUAL_MACHINE)
     assert len(re.findall(r'"sandbox_problem": "", +"limits_problem": ""', console)) == 2
     assert console.count("cgroup: 0::/system.slice/hanse-agent.service/agent") == 2
