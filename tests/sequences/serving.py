@@ -35,6 +35,7 @@ from tests.fakes import resources
 from tests.sequences import clock, hub
 
 TEAM, TRAINING, NAME, DATASET = "team", "study", "risk", "rows"
+OTHER_DATASET = "other"
 HUB = "the hub"
 DIGEST = "sha256:" + "a" * 64
 KINDS = ("Deployment", "Service", "NetworkPolicy", "PodDisruptionBudget", "Secret")
@@ -151,6 +152,7 @@ class Edge:
     name: str
     cluster: Cluster
     has_dataset: bool = True
+    has_other_dataset: bool = False
     is_halted: bool = False
     is_cut_off: bool = False
     has_expired: bool = False
@@ -167,6 +169,8 @@ class Edge:
     async def read_declared(self) -> owner_files.Resources:
         declared = HALTED if self.is_halted else ALLOWED
         offers = PRIVATE_OFFERS if self.is_private else OFFERS
+        if self.has_other_dataset:
+            offers = (*offers, dataclasses.replace(OFFERS[0], name=OTHER_DATASET))
         return dataclasses.replace(declared, offers=offers if self.has_dataset else ())
 
 
@@ -278,7 +282,7 @@ class World:
         images = {"server": image, "client": image} if image else {"server": "image:earlier"}
         card = model | {
             "app_digest": app.digest,
-            "dataset": DATASET,
+            "dataset": spec["dataset"],
             "configuration": {"runConfig": run_config, "images": images},
             "metrics": [{"phase": "Evaluate", "round": number, "values": values}],
         }
@@ -446,7 +450,7 @@ class World:
             edge.link = None
             return
         edge.link = edge.link or self._agents.open(edge.name, frozenset(Capability) - edge.lacks)
-        datasets = [{"name": DATASET}] if edge.has_dataset else []
+        datasets = [{"name": offer.name} for offer in (await edge.read_declared()).offers]
         await self.api.replace_status("EdgeCluster", edge.name, "", {"datasets": datasets})
         if (models := self._agents.served(edge.name)) is not None:
             edge.servers.wanted(
@@ -518,8 +522,8 @@ class World:
         if edge.link is None or edge.is_broken or not declared.offers:
             return False
         assignment = assignments.Assignment(
-            uid="u", namespace=TEAM, name="evaluation", dataset=DATASET, app_digest=DIGEST, evaluates=about,
-            strategy=spec["strategy"]["name"], rounds=spec["strategy"]["rounds"],
+            uid="u", namespace=TEAM, name="evaluation", dataset=spec["dataset"], app_digest=DIGEST,
+            evaluates=about, strategy=spec["strategy"]["name"], rounds=spec["strategy"]["rounds"],
         )  # fmt: skip
         request = decision.read_request(
             assignment,
@@ -553,8 +557,8 @@ class World:
             weights = files[f"{TRAINING}.{about.version}"].weights
         received = Artifact(weights, digest, DEFAULTS | overrides, image)
         assignment = assignments.Assignment(
-            uid="u", namespace=TEAM, name="evaluation", dataset=DATASET, app_digest=digest, evaluates=about,
-            run_config=json.dumps(overrides), image=image,
+            uid="u", namespace=TEAM, name="evaluation", dataset=spec["dataset"], app_digest=digest,
+            evaluates=about, run_config=json.dumps(overrides), image=image,
         )  # fmt: skip
         try:
             access, kept = await edge.servers.kept_model(assignment, "", is_filtered=False)

@@ -10,7 +10,7 @@ from federation.api import meta
 from hanse.hub import retraining
 from tests.sequences import nightly_federation, run_length
 from tests.sequences.nightly_federation import Federation
-from tests.sequences.serving import HUB, NAME, TEAM, TRAINING
+from tests.sequences.serving import HUB, NAME, OTHER_DATASET, TEAM, TRAINING
 
 _only_errors_are_logged = run_length._only_errors_are_logged
 federation = nightly_federation.federation
@@ -179,6 +179,38 @@ def test_another_dataset_starts_a_new_ballot(federation: Federation) -> None:
     )
     federation.train(0.95, seconds=8)
     assert (federation.status["accepted"]["dataset"], federation.world.answering[HUB]) == ("other", "2")
+
+
+def begin_with_both_datasets(federation: Federation, *edges: str) -> None:
+    """Serve version 1 of the usual dataset, and point the training at the other one."""
+    world = federation.world
+    federation.begin(*edges)
+    for edge in world.edges.values():
+        edge.has_other_dataset = True
+    federation.wait(2)
+    federation.run(world.api.patch("FederatedTraining", TRAINING, TEAM, {"spec": {"dataset": OTHER_DATASET}}))
+
+
+def test_the_first_version_on_another_dataset_needs_no_votes_of_edges_that_offer_both(
+    federation: Federation,
+) -> None:
+    """On the same dataset, the hub would keep version 1 while it waits for kiel."""
+    world = federation.world
+    begin_with_both_datasets(federation, "basel", "kiel")
+    world.edges["kiel"].is_cut_off = True
+    federation.train(0.95, seconds=15)
+    assert (world.answering, federation.accepted) == ({HUB: "2", "basel": "2", "kiel": "1"}, "2")
+    assert "awaitedUntil" not in read_entry(federation, "kiel")
+
+
+def test_a_pin_to_a_version_of_the_earlier_dataset_keeps_the_accepted_one(federation: Federation) -> None:
+    world = federation.world
+    begin_with_both_datasets(federation, "basel")
+    federation.train(0.95, seconds=15)
+    for pin, served in (("1", "1"), (None, "2")):
+        federation.run(world.set_pin(pin))
+        federation.wait(10)
+        assert (set(world.answering.values()), federation.accepted) == ({served}, "2")
 
 
 @pytest.mark.parametrize("away", [("kiel",), ("basel", "kiel")])
