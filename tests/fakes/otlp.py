@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import threading
+import time
 from collections.abc import Iterator
 from concurrent import futures
 
@@ -14,14 +15,16 @@ from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
 
 class Receiver(pb_grpc.TraceServiceServicer):
-    """What has arrived."""
+    """What has arrived. delay_seconds: how long the collector needs for a request."""
 
     def __init__(self) -> None:
         self.url = ""
+        self.delay_seconds = 0.0
         self.spans: list[Span] = []
         self._arrived = threading.Condition()
 
     def Export(self, request: pb.ExportTraceServiceRequest, context: grpc.ServicerContext) -> object:
+        time.sleep(self.delay_seconds)
         with self._arrived:
             for resource in request.resource_spans:
                 for scope in resource.scope_spans:

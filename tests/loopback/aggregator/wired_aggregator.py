@@ -23,7 +23,7 @@ from federation.apps import bundle
 from federation.system import forkserver, interpreter
 from federation.trust import identity as identities
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import certificates, exchange, hub, waiting
+from tests.fakes import certificates, exchange, hub, masked_edges, waiting
 from tests.process import running
 
 DAY_SECONDS = 86_400
@@ -180,6 +180,15 @@ class Training:
 
     def read_log(self) -> str:
         return (self.directory / "log").read_text()
+
+
+class Gates(masked_edges.MaskedEdges):
+    """The edges alone, for an aggregator in another process."""
+
+    def start(self) -> None:
+        self.federation.expect(*self.edges)
+        for edge in self.edges.values():
+            self._start_gate(edge)
 
 
 def answer_with_nan(message: Message, context: Context) -> Message:
