@@ -366,7 +366,10 @@ def test_what_cannot_be_private_is_refused(edge, options, cause):
 
 
 def test_an_epsilon_that_nothing_would_enforce_is_refused(edge):
-    assert "has no spec.privacy" in edge.decide("a", None, release=Release(epsilon="3")).message
+    message = edge.decide("a", None, release=Release(epsilon="3")).message
+    assert (
+        message.startswith('Rule "rule" on north sets release.epsilon') and "has no spec.privacy" in message
+    )
     edge.admission = admission.Admission(edge.state, {}, "the gate has no PVC")
     assert "cannot be stored: the gate has no PVC" in edge.decide("a", protection()).message
 
