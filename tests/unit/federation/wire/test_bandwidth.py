@@ -7,6 +7,7 @@ import heapq
 import re
 import socket
 import string
+import tempfile
 from pathlib import Path
 
 import hypothesis
@@ -14,7 +15,7 @@ import pytest
 from hypothesis import strategies
 
 from federation.wire import hanse_pb2 as pb
-from federation.wire.bandwidth import announcement, rates, relay, schedule
+from federation.wire.bandwidth import announcement, rates, relay, schedule, throttling
 from tests.fakes import throttles
 
 TWO_MBIT = rates.Limit(2_000_000, 2_000_000)
@@ -189,3 +190,52 @@ def test_a_package_pod_that_has_closed_its_connection_makes_room_for_the_next_on
                 assert connection.recv(1)
                 connection.shutdown(socket.SHUT_WR)
                 assert not connection.recv(1)
+
+
+def ask_for_turn(connection: socket.socket) -> bool:
+    """Return whether the schedule grants a turn. Otherwise it has closed the connection."""
+    try:
+        connection.sendall(bytes(5))
+        return bool(connection.recv(1))
+    except ConnectionError:
+        return False
+
+
+@pytest.mark.parametrize(("kind", "served"), [(SeesAnotherPod, 8), (socket.socket, 10)], ids=["pod", "local"])
+def test_only_other_pods_are_limited_to_eight_connections(kind: type[socket.socket], served: int) -> None:
+    listener = kind(fileno=socket.create_server(("127.0.0.1", 0)).detach())
+    address = listener.getsockname()
+    with schedule.serving(rates.Limit(10**10, 10**10), listener), contextlib.ExitStack() as stack:
+        with socket.create_connection(address) as earlier:  # it frees one place, and no more
+            earlier.shutdown(socket.SHUT_WR)
+            assert not earlier.recv(1)
+        granted = [ask_for_turn(stack.enter_context(socket.create_connection(address))) for _ in range(10)]
+    assert granted == [True] * served + [False] * (10 - served)
+
+
+def test_turns_come_through_a_unix_socket_until_the_schedule_ends() -> None:
+    limit = rates.Limit(10**10, 10**10)
+    with tempfile.TemporaryDirectory() as directory, contextlib.ExitStack() as stack:  # tmp_path is too long
+        listener = socket.create_server(f"{directory}/turns", family=socket.AF_UNIX)
+        with schedule.serving(limit, listener):
+            turns = schedule.Turns(throttling.Throttle(limit, f"unix:{directory}/turns"), rates.UPLOAD)
+            stack.callback(turns.close)
+            turns.wait(1000)
+        assert listener.fileno() == -1
+        with pytest.raises(ConnectionError):
+            turns.wait(1000)
+
+
+def test_a_turn_that_is_not_due_is_withheld_until_the_wait_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    """At 1 bit/s, the first turn books the link for hours."""
+    with throttles.running(rates.Limit(upload=1)) as throttle:
+        with contextlib.closing(schedule.Turns(throttle, rates.UPLOAD)) as turns:
+            turns.wait(1000)
+        monkeypatch.setattr(schedule, "ANSWER_SECONDS", 0.1)
+        with contextlib.closing(schedule.Turns(throttle, rates.UPLOAD)) as turns, pytest.raises(TimeoutError):
+            turns.wait(1000)
+
+
+@pytest.mark.parametrize(("rate", "size"), [(100_000, 1400), (10**7, 8 * 1400), (10**10, 2**20)])
+def test_a_turn_has_the_whole_packets_of_ten_milliseconds_within_bounds(rate: int, size: int) -> None:
+    assert schedule.turn_bytes(rate) == size
