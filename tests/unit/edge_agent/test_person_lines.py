@@ -108,7 +108,9 @@ def test_only_a_trusted_app_is_told_to_return_sums():
         offer, trainers.decided({"name": "any-app"}).privacy, demands_masks=False
     )
     assert untrusted == offers.Offer("rows", node_config={**offer.node_config, "hanse.private": True})
-    trusted = offers.adapt_to_training(offer, trainers.decided(trainers.RULE).privacy, demands_masks=False)
+    terms = trainers.decided(trainers.RULE).privacy
+    trusted = offers.adapt_to_training(offer, terms, demands_masks=False)
+    assert trusted.protection == terms
     assert offers.node_config(trusted, Path("/data")) == {
         "data": "/data",
         "hanse.persons": "/data/.hanse-persons.jsonl",

@@ -213,7 +213,9 @@ def test_the_size_on_a_failing_disk_is_unknown(
     assert offers.size_of(offers.Offer("rows", directory=tmp_path)) is None
 
 
-def test_a_complete_copy_stays_and_an_incomplete_one_is_written_again(tmp_path: pathlib.Path) -> None:
+def test_a_complete_copy_stays_and_an_incomplete_one_is_written_again(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     offer = offers.Offer("rows", files={"rows.csv": b"1,2", "labels.csv": b"ill"})
     location = offers.place(offer, tmp_path / "edge/datasets")
     assert stat.S_IMODE(location.parent.stat().st_mode) == 0o700
@@ -224,6 +226,8 @@ def test_a_complete_copy_stays_and_an_incomplete_one_is_written_again(tmp_path: 
     location.chmod(0o700)
     (location / "labels.csv").unlink()
     location.chmod(0o500)
+    # The mode would not stop a test that runs as root.
+    system_calls.fail(monkeypatch, "unlink", errno.EACCES, lambda *_: not location.stat().st_mode & 0o200)
     assert (offers.place(offer, tmp_path / "edge/datasets") / "labels.csv").read_bytes() == b"ill"
 
 
