@@ -117,3 +117,44 @@ def test_the_owner_is_warned_that_a_scripts_last_file_is_removed(
         process.wait()
     (warning,) = (line for line in capfd.readouterr().err.splitlines() if "results are removed" in line)
     assert "summary.txt" in warning
+
+
+def test_a_restart_reports_the_apps_lost_variable_and_no_library(
+    site: Site, capfd: pytest.CaptureFixture[str]
+) -> None:
+    handler = "    import tabnanny\n    SEEN.append(1)\n    calls = "
+    site.write_app(APP.replace("    calls = ", handler, 1) + "SEEN = []\n")
+    for _ in range(2):
+        with site.client():
+            site.ask()
+    (warning,) = (line for line in capfd.readouterr().err.splitlines() if "job.SEEN" in line)
+    assert "tabnanny" not in warning
+
+
+FULL_UNTIL_THE_FIRST_MESSAGE = """
+import errno
+
+def sync(descriptor, real=os.fsync):
+    is_refused = os.readlink(f"/proc/self/fd/{{descriptor}}").endswith("{refused}")
+    if is_refused and not pathlib.Path("notes.txt").exists():
+        raise OSError(errno.ENOSPC, "No space left on device")
+    real(descriptor)
+
+pathlib.Path("cache.txt").write_text("rows")
+os.fsync = sync
+"""
+
+
+@pytest.mark.linux
+def test_an_app_starts_although_what_it_has_loaded_cannot_be_synced_yet(site: Site) -> None:
+    site.write_app(APP + FULL_UNTIL_THE_FIRST_MESSAGE.format(refused="cache.txt"))
+    with site.client():
+        assert site.ask().content["seen"]["count"] == 2
+
+
+@pytest.mark.linux
+def test_a_client_that_cannot_create_its_state_reports_the_full_disk(site: Site) -> None:
+    site.write_app(APP + FULL_UNTIL_THE_FIRST_MESSAGE.format(refused=""))
+    with site.client(may_end=True) as process:
+        assert process.wait() == 1
+    assert site.federation.on_loop(lambda: site.federation.cluster_progress("zurich")).reason == "StorageFull"
