@@ -230,3 +230,32 @@ def test_a_bad_night_does_not_discard_a_good_version_that_is_still_undecided(
     federation.wait(15)
     assert (set(world.answering.values()), federation.accepted) == ({"2"}, "2")
     assert federation.status["trial"]["version"] == "3"
+
+
+def test_a_rule_that_is_loosened_while_the_hub_restarts_repeats_the_vote(federation: Federation) -> None:
+    """Only the record knows under which rule the edges have voted."""
+    world = federation.world
+    federation.begin("basel")
+    train_misleadingly(federation, 0.85)
+    federation.run(world.restart(HUB))
+    world.maximum_loss = 0.1
+    federation.change(rollout={"maximumLoss": "0.1"})
+    federation.wait(15)
+    assert (set(world.answering.values()), federation.accepted) == ({"2"}, "2")
+
+
+def test_an_edge_that_joins_while_the_record_is_refused_gets_the_accepted_version(
+    federation: Federation,
+) -> None:
+    world = federation.world
+    federation.begin("basel")
+    world.api.refuses_ballots = True
+    federation.train(0.95, seconds=15)
+    for scores in world.scores.values():
+        scores["kiel"] = scores["basel"]
+    federation.run(world.join("kiel"))
+    federation.wait(15)
+    assert world.answering == {HUB: "1", "basel": "1", "kiel": "1"}
+    world.api.refuses_ballots = False
+    federation.wait(25)
+    assert (set(world.answering.values()), federation.accepted) == ({"2"}, "2")
