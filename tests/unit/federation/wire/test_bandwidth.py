@@ -239,3 +239,17 @@ def test_a_turn_that_is_not_due_is_withheld_until_the_wait_times_out(monkeypatch
 @pytest.mark.parametrize(("rate", "size"), [(100_000, 1400), (10**7, 8 * 1400), (10**10, 2**20)])
 def test_a_turn_has_the_whole_packets_of_ten_milliseconds_within_bounds(rate: int, size: int) -> None:
     assert schedule.turn_bytes(rate) == size
+
+
+def test_a_relay_gives_up_on_a_silent_unix_socket_and_closes_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(schedule, "ANSWER_SECONDS", 0.1)
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        socket.create_server(f"{directory}/turns", family=socket.AF_UNIX) as listener,
+    ):
+        turns = schedule.Turns(throttling.Throttle(TWO_MBIT, f"unix:{directory}/turns"), rates.UPLOAD)
+        with pytest.raises(TimeoutError):
+            turns.wait(1000)
+        turns.close()
+        with listener.accept()[0] as accepted:
+            assert accepted.recv(100) and not accepted.recv(100)
