@@ -18,7 +18,7 @@ from coordinator.aggregator.rounds import round_rules
 from federation.models import round_history, stored_models
 from federation.telemetry import trace_ids
 from federation.wire import denials
-from tests.fakes import exchange, masked_edges, otlp, owned_edge
+from tests.fakes import exchange, otlp, owned_edge
 from tests.loopback.aggregator import wired_aggregator as wired
 from tests.loopback.aggregator.wired_aggregator import Training
 from tests.process import deaths
@@ -280,15 +280,6 @@ def test_a_retry_without_its_journal_does_not_begin_again(training: Training) ->
     assert "the journal is empty" in training.termination_log.read_text()
 
 
-class Gates(masked_edges.MaskedEdges):
-    """The edges alone, for an aggregator in another process."""
-
-    def start(self) -> None:
-        self.federation.expect(*self.edges)
-        for edge in self.edges.values():
-            self._start_gate(edge)
-
-
 @pytest.mark.slow
 def test_secure_aggregation_gives_the_strategy_the_average(training: Training) -> None:
     training.pack(APP + "train(grid, context.run_config['num-server-rounds'])")
@@ -296,7 +287,7 @@ def test_secure_aggregation_gives_the_strategy_the_average(training: Training) -
     training.spec |= owned_edge.MASKED
     training.start()
     with contextlib.ExitStack() as stack:
-        Gates(training, stack, {}).start()
+        wired.Gates(training, stack, {}).start()
         finished = training.wait()
     assert finished.succeeded, finished
     assert stored_models.read_card(wired.locate_model(finished))["protection"]["masks"]

@@ -15,7 +15,7 @@ from federation.flower.internals import Check
 from federation.system import version
 from federation.telemetry import trace_ids
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import exchange, masked_edges, otlp, owned_edge
+from tests.fakes import exchange, otlp, owned_edge
 from tests.loopback.aggregator import wired_aggregator as wired
 from tests.loopback.aggregator.wired_aggregator import Training
 from tests.process import deaths
@@ -140,19 +140,12 @@ def test_a_return_within_a_replay_diverges_only_with_a_recorded_time(
     assert has_diverged is has_recorded_time, finished
 
 
-class Gates(masked_edges.MaskedEdges):
-    def start(self) -> None:
-        self.federation.expect(*self.edges)
-        for edge in self.edges.values():
-            self._start_gate(edge)
-
-
 def run_masked(training: Training, main: str) -> pb.TrainingFinished:
     training.pack(APP + main)
     training.spec |= owned_edge.MASKED
     training.start()
     with contextlib.ExitStack() as stack:
-        gates = Gates(training, stack, {"assignment": {"rounds": 5}})
+        gates = wired.Gates(training, stack, {"assignment": {"rounds": 5}})
         gates.add("east")
         gates.edges["east"].set(assignment={"rounds": 1})  # so its budget does not last for round 2
         gates.start()
