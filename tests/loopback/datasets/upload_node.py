@@ -63,7 +63,8 @@ class Node:
                 "daemonEndpoints": {"kubeletEndpoint": {"Port": port}},
             }
             await api.patch("Node", NAMESPACE, "", {"status": status}, subresource="status")
-            starting = asyncio.create_task(self._start_pods(api))
+            listing = await api.list("Pod", NAMESPACE)  # before the test can create one
+            starting = asyncio.create_task(self._start_pods(api, listing.resource_version))
             self.ready.set()
             await self.stop.wait()
             starting.cancel()
@@ -71,9 +72,8 @@ class Node:
             await api.delete("Node", NAMESPACE)
         await runner.cleanup()
 
-    async def _start_pods(self, api: client.Client) -> None:
-        listing = await api.list("Pod", NAMESPACE)
-        async for change in api.watch("Pod", listing.resource_version, NAMESPACE):
+    async def _start_pods(self, api: client.Client, resource_version: str) -> None:
+        async for change in api.watch("Pod", resource_version, NAMESPACE):
             if change.type != "ADDED":
                 continue
             self.specs.append(change.object["spec"])
