@@ -87,10 +87,10 @@ def group_by_promise(cases: Sequence[Case]) -> dict[str, list[Case]]:
     return dict(sorted(by_promise.items()))
 
 
-def find_weekly(cases: Sequence[Case]) -> dict[str, list[Case]]:
-    """Return the promises that no test of a release shows, with their cases."""
+def find_weekly(cases: Sequence[Case]) -> list[str]:
+    """Return the promises that no test of a release shows."""
     by_promise = group_by_promise(cases)
-    return {promise: proofs for promise, proofs in by_promise.items() if proofs[0].lane == run_tests.WEEKLY}
+    return [promise for promise, proofs in by_promise.items() if proofs[0].lane == run_tests.WEEKLY]
 
 
 def find_gaps(cases: Sequence[Case], manual: str) -> list[str]:
