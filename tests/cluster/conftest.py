@@ -27,8 +27,11 @@ from tests.fakes import controlplane, release_files
 EDGES = 2
 MINOR = os.environ.get(controlplane.MINOR_VARIABLE) or programs.quickest_minor()
 """The minor version of Kubernetes of all labs, unless a test is about another one."""
-# A lab of this checkout: two checkouts may test at once, and what a killed run left is found again.
-CHECKOUT = hashlib.sha256(str(Path(__file__).resolve()).encode()).hexdigest()[:6]
+_PART = os.environ.get("HANSE_TEST_PART", "")
+CHECKOUT = hashlib.sha256(f"{Path(__file__).resolve()}{_PART}".encode()).hexdigest()[:6]
+"""Ends the name of each lab. Two checkouts, or two parts of a release's check, may test at once, and what a
+killed run left is found again.
+"""
 _places = itertools.count(1)
 
 

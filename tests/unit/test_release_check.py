@@ -42,6 +42,25 @@ def test_second(lab):
     if os.environ.get("FAULT") == "exit":
         os._exit(0)
 """
+TURNS = """
+import os
+import pathlib
+import time
+
+
+def test_lab():
+    os.mkdir("build/disk")
+    os.system("echo $HANSE_TEST_PART >> runs")
+    time.sleep(0.5)
+    os.rmdir("build/disk")
+
+
+def test_beside():
+    deadline = time.monotonic() + 300
+    while "clinic-lora" not in pathlib.Path("runs").read_text():
+        assert time.monotonic() < deadline
+        time.sleep(0.1)
+"""
 TEST_IDS = ("test_it.py::test_first", "test_it.py::test_second")
 
 
@@ -127,6 +146,23 @@ def test_the_modes_need_no_files_of_a_release(clone: Clone, monkeypatch: pytest.
     assert clone.check() == (False, {"ci", "dist", "second"})
     monkeypatch.delenv("FAULT")
     assert clone.check() == (True, {"dist", "first"})
+
+
+@pytest.mark.slow
+def test_labs_with_torch_take_turns_while_other_parts_run(clone: Clone) -> None:
+    """`labs` ends only if the last of them runs beside it. Each part names its labs differently."""
+    (clone.root / "test_turns.py").write_text(TURNS)
+    clone.commit()
+    clone.tests = dict.fromkeys(parts.TORCH_LABS, ("test_turns.py::test_lab",))
+    clone.tests["labs"] = ("test_turns.py::test_beside",)
+    assert clone.check() == (True, {"ci", "dist", *parts.TORCH_LABS})
+    assert (clone.root / "runs").read_text().split() == ["dist", *parts.TORCH_LABS, "ci"]
+
+
+def test_each_lab_with_torch_waits_for_its_turn() -> None:
+    marks = frozenset({"cluster", "shared_lab", "torch"})
+    case = promises.Case("tests/cluster/federation/test_new.py::test_it", marks, ())
+    assert parts.plan([case], "").keys() - {parts.CI, parts.DIST} < set(parts.TORCH_LABS)
 
 
 def test_ci_with_another_registry_keeps_the_other_results(clone: Clone) -> None:

@@ -10,27 +10,39 @@ from collections.abc import Sequence
 from tools import promises, run_tests
 
 CI, DIST, MODES = "ci", "dist", "modes"
+TORCH_LABS = ("torch-images", "torchvision", "clinic-lora")
+"""A lab with torch needs 25 GB of disk, so these run one after the other."""
 STAGES = (
-    (DIST,),
-    ("labs", "local", "federation", "kind", "platforms"),
-    ("torch-images", MODES),
-    ("torchvision", "torch"),
-    ("clinic-lora",),
-    (CI,),
+    [(DIST,)],
+    [
+        ("labs",),
+        TORCH_LABS,
+        ("processes",),
+        ("federation",),
+        ("platforms",),
+        ("kind",),
+        (MODES,),
+        ("local",),
+        ("torch",),
+    ],
+    [(CI,)],
 )
-"""A stage begins when the one before has ended. In the second, mostly two labs run beside one other part.
+"""A stage begins when the one before has ended. Its sequences of parts run side by side, the longest first.
 
-A lab with torch needs 25 GB of disk, so each has a stage of its own. `ci` is last because it is the least
-likely to fail: each change must pass it. It cannot overlap with `federation`, whose lab has the same name.
+`ci` is last because it is the least likely to fail: each change must pass it.
 """
 WITHOUT_DIST = (CI, DIST, MODES)
 """These parts use no file of `make dist`."""
-PARTS_AT_ONCE = 3
-"""A lab often waits, but its clusters use the CPU even then. So more parts at once take longer."""
-NAMES = tuple(name for stage in STAGES for name in stage)
+PARTS_AT_ONCE = 5
+"""Tests often wait for pods and timers, so fewer parts would leave a core idle."""
+NAMES = tuple(name for stage in STAGES for sequence in stage for name in sequence)
 TORCH_PYTHON = ".venv-torch/bin/python"
 TIMEOUT_SECONDS = 3600
 """The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""
+PYTEST_OPTIONS = (
+    *("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}"),
+    "--override-ini=tmp_path_retention_policy=failed",  # the labs need the disk
+)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -55,8 +67,7 @@ def plan(cases: Sequence[promises.Case], registry: str) -> dict[str, Part]:
             node_ids[_choose_part(case)].append(case.node_id)
     for name, tests in node_ids.items():
         python = TORCH_PYTHON if name == "torch" else sys.executable
-        options = ("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}")
-        parts.append(Part(name, (python, "-m", "pytest", *options), tuple(tests)))
+        parts.append(Part(name, (python, "-m", "pytest", *PYTEST_OPTIONS), tuple(tests)))
     return {part.name: part for part in parts}
 
 
@@ -64,6 +75,8 @@ def _choose_part(case: promises.Case) -> str:
     for name, title in run_tests.PARTS.items():
         if title in run_tests.LARGE_TESTS and case.node_id.startswith(run_tests.LARGE_TESTS[title]):
             return name
+    if {"cluster", "torch"} <= case.marks:
+        return "torch-images"
     if case.node_id.startswith("tests/cluster/on_kind/"):
         return "kind"
     if case.node_id.startswith(run_tests.FEDERATION):
@@ -74,4 +87,4 @@ def _choose_part(case: promises.Case) -> str:
         return "torch"
     if case.node_id.startswith("tests/conformance/test_modes.py"):
         return MODES
-    return "local"
+    return "processes" if case.node_id.startswith("tests/process/") else "local"

@@ -40,8 +40,8 @@ class Check:
                 self._print("REGISTRY or dist/ has changed, so the parts that use its files must pass again")
             self._record.forget_dist()
         for stage in STAGES:
-            chosen = [self._parts[name] for name in stage if name in names]
-            if any(part.needs_dist for part in chosen):
+            chosen = [[self._parts[name] for name in sequence if name in names] for sequence in stage]
+            if any(part.needs_dist for sequence in chosen for part in sequence):
                 self._obtain_programs()
             self._run_stage(chosen)
 
@@ -56,9 +56,9 @@ class Check:
         lines = [self._describe(part) for part in self._parts.values()]
         return "\n".join([*lines, f"This call took {_minutes_since(self._began):.1f} min. {verdict}"])
 
-    def _run_stage(self, parts: Sequence[Part]) -> None:
+    def _run_stage(self, sequences: Sequence[Sequence[Part]]) -> None:
         with concurrent.futures.ThreadPoolExecutor(PARTS_AT_ONCE) as threads:
-            futures = [threads.submit(self._run_if_open, part) for part in parts]
+            futures = [threads.submit(self._run_in_turn, sequence) for sequence in sequences]
             try:
                 while concurrent.futures.wait(futures, PROGRESS_SECONDS).not_done:
                     progress = sorted(part.name + self._count_tests(part) for part in self._running.copy())
@@ -68,6 +68,10 @@ class Check:
                 raise
         for future in futures:
             future.result()
+
+    def _run_in_turn(self, parts: Sequence[Part]) -> None:
+        for part in parts:
+            self._run_if_open(part)
 
     def _run_if_open(self, part: Part) -> None:
         if self._interrupted.is_set() or self._record.has_passed(part):
@@ -89,6 +93,7 @@ class Check:
         if part.tests:
             plugin = ("-p", passed_tests.__name__, f"{passed_tests.OPTION}={record.passed_path(part)}")
             command += [*plugin, *record.open_tests(part)]
+            variables["HANSE_TEST_PART"] = part.name
         if part.needs_dist:
             variables["HANSE_TEST_DIST"] = str(record.root / "dist")
         began = time.monotonic()
