@@ -100,7 +100,8 @@ BY_PART = {
     "tables": "Hanse and pandas read the same synthetic CSV file three times.",
     "scoring": """
         `hanse predict` writes a prediction for each row of a synthetic CSV file. For comparison, a training's
-        client reads the same file. Each runs once, in a process of its own.
+        client reads the same file. Each runs once, in a process of its own. Plain numbers are much quicker
+        to parse, so the ratio is higher for a table that contains nothing else.
     """,
     "study": """
         Hanse's three sites and statsmodels fit the same model to the same synthetic rows. Each time begins
