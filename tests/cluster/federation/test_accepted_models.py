@@ -185,17 +185,17 @@ def test_servers_that_fill_a_quota_do_not_block_their_source(clusters: Clusters)
         metadata = {"name": name, "namespace": namespace}
         clusters.apply(HUB, {"apiVersion": api_version, "kind": kind, "metadata": metadata, "spec": spec})
 
-    def await_servers(count: int) -> None:
-        """Wait until so many pods answer, and the source has none."""
+    def has_servers(count: int) -> bool:
+        """Whether so many pods answer, and the source has none."""
+        pods = clusters.get(HUB, "pods", namespace, "-l", "hanse.dev/model-service")
+        ready = [pod for pod in pods if condition(pod["status"], "Ready").get("status") == "True"]
+        return len(ready) >= count and not any(pod["metadata"]["name"].startswith("source") for pod in pods)
 
-        def has_them() -> bool:
-            pods = clusters.get(HUB, "pods", namespace, "-l", "hanse.dev/model-service")
-            ready = [pod for pod in pods if condition(pod["status"], "Ready").get("status") == "True"]
-            return len(ready) >= count and not any(
-                pod["metadata"]["name"].startswith("source") for pod in pods
-            )
+    def names_quota() -> bool:
+        return "quota" in str(clusters.get(HUB, "modelservices", namespace))
 
-        eventually(has_them, lambda: clusters.kubectl(HUB, "get", "pods,deploy,events", "-n", namespace))
+    def describe() -> str:
+        return clusters.kubectl(HUB, "get", "pods,deploy,events", "-n", namespace)
 
     clusters.offer(clusters.edges[0], NAME, files={"rows.csv": "1"})
     app = {"client_app": CLIENT_APP, "server_app": SERVER_APP, "pyproject": PYPROJECT}
@@ -205,13 +205,17 @@ def test_servers_that_fill_a_quota_do_not_block_their_source(clusters: Clusters)
         apply("ResourceQuota", "v1", {"hard": {"requests.cpu": "150m"}})
         spec = {"replicas": {"minimum": 3}, "resources": {"requests": {"cpu": "50m"}}}
         apply("ModelService", federations.API, {"model": {"training": name}, **spec})
-        await_servers(3)
+        eventually(lambda: has_servers(3), describe)
 
         apply("ResourceQuota", "v1", {"hard": {"pods": "3"}})
-        clusters.kubectl(HUB, "delete", "pods", "-n", namespace, "--all")
-        await_servers(2)
-        eventually(lambda: "quota" in str(clusters.get(HUB, "modelservices", namespace)), "the cause")
+        while True:
+            clusters.kubectl(HUB, "delete", "pods", "-n", namespace, "--all")
+            eventually(lambda: has_servers(2), describe)
+            # Kubernetes recounts a quota from a cache, so it may admit the source as a fourth pod.
+            eventually(lambda: names_quota() or has_servers(3), describe)
+            if names_quota():
+                break
         apply("ResourceQuota", "v1", {"hard": {"pods": "4"}})
-        await_servers(3)
+        eventually(lambda: has_servers(3), describe)
     finally:
         clusters.kubectl(HUB, "delete", "namespace", namespace, "--wait=false")
