@@ -95,6 +95,9 @@ COUNTING = '''
 
 import contextlib
 import pathlib
+import sys
+import threading
+import time
 
 import numpy as np
 from flwr.app import Array, ArrayRecord
@@ -105,8 +108,16 @@ from federation.strategies import FedBuff
 app = ServerApp()
 
 
+def is_snapshot_being_written():
+    writers = [thread for thread in threading.enumerate() if thread.name.startswith("snapshot")]
+    frames = sys._current_frames()
+    return any(frames[thread.ident].f_code.co_name != "_worker" for thread in writers)
+
+
 class Counting(FedBuff):
     def aggregate_train(self, server_round, replies):
+        while is_snapshot_being_written():  # on a busy disk, these quick versions would outrun it
+            time.sleep(0.01)
         size = 0
         for path in (pathlib.Path.cwd().parent / "journal").rglob("*"):
             with contextlib.suppress(FileNotFoundError):  # the journal is written, and cut, meanwhile
