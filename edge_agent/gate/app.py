@@ -117,9 +117,13 @@ class Gate:
     async def _follow_routes(self) -> None:
         while True:
             await self._refresh()
-            for open_route in self._open.values():
-                open_route.note_file.repeat()
+            self._repeat_notes()
             await asyncio.sleep(POLL_SECONDS)
+
+    def _repeat_notes(self) -> None:
+        """In the caller's frame, the loop's variable would keep a closed route and its connection alive."""
+        for open_route in self._open.values():
+            open_route.note_file.repeat()
 
     async def _serve(self, client: local_certificates.Pass, call: sessions.ClientCall) -> None:
         await self._refresh()

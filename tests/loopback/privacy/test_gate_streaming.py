@@ -13,6 +13,7 @@ import grpc.aio
 import pytest
 
 from edge_agent.gate import activity, hold_watch, holds, local_certificates, routes, streaming, upstream
+from federation.api.release import Release
 from federation.audit import files
 from federation.trust import authorisation, credentials, directory
 from federation.wire import denials, frames
@@ -311,13 +312,15 @@ def test_a_silent_proxy_keeps_no_connection_of_a_closed_route(
         assert f"connects only to {http_proxy.NAME}" in edge.until_held().message
 
 
-@pytest.mark.parametrize("ended_by", ["client", "aggregator", "route"])
+@pytest.mark.parametrize("ended_by", ["client", "aggregator", "route", "route with a release"])
 def test_the_connection_to_the_hub_ends_with_its_session(
     edge: GatedEdge, proxy: proxies.Proxy, ended_by: str, request: pytest.FixtureRequest
 ) -> None:
     gc.disable()  # in an idle gate, nothing starts the collector
     request.addfinalizer(gc.enable)
     edge.publish(aggregator_address=proxy.address)
+    if ended_by == "route with a release":
+        edge.publish(release=Release(), examples=31)
     edge.open()
     client = edge.client()
     edge.train()
