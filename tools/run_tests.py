@@ -34,8 +34,6 @@ RELEASE, WEEKLY = "release-check", "test-all"
 SHOW_SECONDS = 1.0
 ALWAYS = ("-p", "tools.lane_times", "--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part shows where its time went. A fault that makes many tests wait for ever ends it soon."""
-CLUSTER_TIMEOUT = ("--timeout=3600",)
-"""The first test on clusters also waits for images and for the clusters, and some kill a dozen programs."""
 HANGS = ("-o", "faulthandler_timeout=1600", "-o", "faulthandler_exit_on_timeout=true")
 """Ends a process whose test is still running after its time limit, and shows what each thread does. The
 limit itself (`timeout` in pyproject.toml) raises an exception in the test, which asyncio may pass to another
@@ -164,12 +162,10 @@ def plan(
     api_workers = ("-n", str(CORES), *AT_ONCE)
     on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *api_workers), places)]
     not_large = [f"--deselect={tests}" for tests in LARGE_TESTS.values()]
-    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large, *CLUSTER_TIMEOUT))]
+    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large))]
     if everything:  # separate calls, so that each removes its clusters before the next starts
-        on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}", *CLUSTER_TIMEOUT)))
-        on_clusters += [
-            Part(title, (*chosen("cluster"), tests, *CLUSTER_TIMEOUT)) for title, tests in LARGE_TESTS.items()
-        ]
+        on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}")))
+        on_clusters += [Part(title, (*chosen("cluster"), tests)) for title, tests in LARGE_TESTS.items()]
     if findings.no_api_server and not findings.lacking:
         on_api_servers = []
         left_out.append(f"Left out: {API_SERVERS}: {findings.no_api_server}")

@@ -32,6 +32,8 @@ CHECKOUT = hashlib.sha256(f"{Path(__file__).resolve()}{_PART}".encode()).hexdige
 """Ends the name of each lab. Two checkouts, or two parts of a release's check, may test at once, and what a
 killed run left is found again.
 """
+TIMEOUT_SECONDS = 3600
+"""Any test may be the first that needs a program or an image, and building those can take half an hour."""
 _places = itertools.count(1)
 
 
@@ -41,13 +43,15 @@ def print_step(subject: str, step: str) -> None:
 
 
 def pytest_collection_modifyitems(items: list[pytest.Function]) -> None:
-    """Mark all tests in this directory as cluster tests.
+    """Mark all tests in this directory as cluster tests, and give each at least TIMEOUT_SECONDS.
 
     Tests that create their own clusters run first, before the shared lab exists.
     """
     ours = [item for item in items if item.path.is_relative_to(Path(__file__).parent)]
     for item in ours:
         item.add_marker("cluster")
+        own_limits = [mark.args[0] for mark in item.iter_markers("timeout")]
+        item.add_marker(pytest.mark.timeout(max([TIMEOUT_SECONDS, *own_limits])), append=False)
         if _uses_a_shared_lab(item):
             item.add_marker("shared_lab")
     first = iter(sorted(ours, key=_uses_a_shared_lab))

@@ -28,7 +28,7 @@ from tests.fakes import guests, release_files
 from tests.process.agent import service_guests
 from tools import conda
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.full
 
 place = service_guests.place
 

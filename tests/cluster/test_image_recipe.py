@@ -22,7 +22,7 @@ from tests.cluster.recipe_tools import PYTHON_BASE, debian, run
 
 tools = recipe_tools.tools
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.full
 
 ROOT = Path(__file__).parents[2]
 MANUAL = ROOT / "docs" / "guide" / "packages.md"

@@ -22,7 +22,7 @@ from tests.fakes import idling_app, package_index
 from tests.process import federations, running
 from tests.programs import KUEUE
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE, EVICTIONS = "zurich", 15
 ROUNDS = {"evicted": EVICTIONS + 1, "idling": 3}

@@ -14,7 +14,7 @@ from tests.cluster.federation import packaged_app, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually
 from tests.process import federations, masked
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(2400)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 NAME = "accepted"
 AT_EDGE = f"model-{NAMESPACE}-{NAME}"

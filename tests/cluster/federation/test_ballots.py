@@ -28,7 +28,7 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventua
 from tests.cluster.federation.versioned_services import NAME
 from tests.fakes import earlier_releases
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 UPGRADED, OLDER = EDGES = nightly_app.EDGES
 PLACES = (HUB, *EDGES)

@@ -22,7 +22,7 @@ from tests.cluster.federation import conftest, killing, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
 from tests.fakes import earlier_releases
 
-pytestmark = [pytest.mark.cluster, pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.torch, pytest.mark.full]
 
 NAME, LARGE, OLDER, DEVICE = "hardware", "large", "older", "example.org/accelerator"
 ROUNDS, VALUES = 4, 1_000_000

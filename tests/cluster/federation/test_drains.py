@@ -17,7 +17,7 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, conditi
 from tests.fakes import package_index
 from tests.process import federations
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(3600)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE = "budapest"
 TRAINING, SERVED, SERVICE, CALLERS = "drains", packaged_app.NAME, "echo", "callers"

@@ -24,7 +24,7 @@ from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, counting, trainings, upheavals
 from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1200)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 ROUNDS = 5
 STEP_SECONDS = 600

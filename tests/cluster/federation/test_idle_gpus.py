@@ -9,7 +9,7 @@ from tests.cluster.federation import killing, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, eventually
 from tests.fakes import idling_app
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 DEVICE, ROUNDS = "example.org/gpu", 2
 CLIENT = {"stopAfterIdleSeconds": 1, "resources": {"limits": {DEVICE: "1"}}}

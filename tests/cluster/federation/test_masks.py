@@ -66,7 +66,6 @@ def shorten_link_grace(clusters: Clusters) -> None:
     kubectl("rollout", "status", "deployment/hanse-coordinator")
 
 
-@pytest.mark.timeout(3600)
 def test_the_model_is_that_of_those_that_count_and_the_hub_has_no_update(
     clusters: Clusters, bare: provider.Bare, tmp_path: Path
 ) -> None:

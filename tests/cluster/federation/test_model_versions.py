@@ -39,7 +39,7 @@ from tests.cluster.federation.versioned_services import (
 )
 from tests.fakes import earlier_releases
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 FIRST, SECOND, LATE = EDGES = ("aalborg", "bremen", "calais")
 CERTIFICATE_SECONDS = 120
 CLIENT_APP = """

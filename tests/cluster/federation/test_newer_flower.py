@@ -16,7 +16,7 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, eventually
 from tests.fakes import other_flowers, package_index
 from tests.process import federations
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 REAL_REQUIREMENT = os.environ.get("HANSE_TEST_NEWER_FLOWER", "")
 NEEDS_ANOTHER_FLOWER = f"""

@@ -30,7 +30,7 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventua
 from tests.cluster.federation.versioned_services import NAME
 from tests.fakes import earlier_releases
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 PLACES = (HUB, *EDGES)
 CRON_JOB = Path(__file__).resolve().parents[3] / "manifests/gitops/jobs/retrain-weekly.yaml"
 

@@ -20,7 +20,7 @@ from tests.cluster.federation.versioned_services import (
 )
 from tests.fakes import personal_app
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 COLD, WARM = EDGES = ("kiruna", "sevilla")
 ROWS = {COLD: [-30, -28, -21, -35, -12, -29, -25, -20], WARM: [31, 44, 35, 30, 32, 41, 38, 33]}

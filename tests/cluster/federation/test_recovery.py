@@ -20,7 +20,7 @@ from tests.cluster.federation import conftest, counting, projects, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually, of_cluster
 from tests.process import federations
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE, NAME = "tromso", "tides"
 ROUNDS = 30

@@ -24,7 +24,7 @@ from tests.cluster.federation import versioned_services as versions
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually
 from tests.fakes import earlier_releases
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1500)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE = "plant"
 PYPROJECT = """

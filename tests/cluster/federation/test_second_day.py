@@ -30,7 +30,7 @@ from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventua
 from tests.fakes import resources
 from tests.process import federations, running
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGES = FIRST, SECOND = ("budapest", "cleveland")
 OLD, ROUNDS, HELD_ROUND = "old", 4, 3

@@ -30,7 +30,6 @@ def plant(machine: object, kubectl: Path) -> Iterator[Clusters]:
     yield from conftest.federated("sensors", (EDGE,), kubectl)
 
 
-@pytest.mark.timeout(projects.SECONDS)
 def test_an_edge_serves_the_examples_forecast(plant: Clusters, kubectl: Path, tmp_path: Path) -> None:
     project = shutil.copytree(EXAMPLE, tmp_path / "sensors")
     manifest = project / "training.yaml"

@@ -16,7 +16,7 @@ from tests.cluster.federation.team_setup import core, set_up_team
 from tests.cluster.federation.trainings import HUB, Clusters, eventually, hanse
 from tests.process import federations
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGES = ("budapest", "cleveland")
 TEAMS = ("heart", "lungs")

@@ -29,7 +29,7 @@ from tests.cluster.federation import conftest, counting, trainings, upheavals
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 from tests.fakes import ca_changes
 
-pytestmark = [pytest.mark.cluster, pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGES = STAYING, RESTING = ("budapest", "cleveland")
 TRAINING = "years"

@@ -17,7 +17,7 @@ from playwright.async_api import Page, expect
 from tests.cluster import engine, labs, manual
 from tests.fakes import browser, owner_page
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(1800)]
+pytestmark = pytest.mark.full
 
 PAGE = "edge/first-approval.md"
 TEXT = (manual.ROOT / "docs" / PAGE).read_text("utf-8")

@@ -30,7 +30,7 @@ from tests.fakes import earlier_releases, guests, helm, package_index, release_f
 from tests.process import federations
 from tests.process.agent import service_guests
 
-pytestmark = [pytest.mark.full, pytest.mark.timeout(3600)]
+pytestmark = pytest.mark.full
 
 place = service_guests.place
 
