@@ -12,19 +12,11 @@ from tools import promises, run_tests
 CI, DIST, MODES = "ci", "dist", "modes"
 TORCH_LABS = ("torch-images", "torchvision", "clinic-lora")
 """A lab with torch needs 25 GB of disk, so these run one after the other."""
+WITHOUT_LABS = ("processes", MODES, "local", "torch")
+"""One of these at a time uses what two labs leave of two cores."""
 STAGES = (
     [(DIST,)],
-    [
-        ("labs",),
-        TORCH_LABS,
-        ("processes",),
-        ("federation",),
-        ("platforms",),
-        ("kind",),
-        (MODES,),
-        ("local",),
-        ("torch",),
-    ],
+    [WITHOUT_LABS, ("labs",), ("federation",), TORCH_LABS, ("kind",), ("platforms",)],
     [(CI,)],
 )
 """A stage begins when the one before has ended. Its sequences of parts run side by side, the longest first.
@@ -33,8 +25,8 @@ STAGES = (
 """
 WITHOUT_DIST = (CI, DIST, MODES)
 """These parts use no file of `make dist`."""
-PARTS_AT_ONCE = 5
-"""Tests often wait for pods and timers, so fewer parts would leave a core idle."""
+PARTS_AT_ONCE = 3
+"""A lab often waits, but its clusters use the CPU even then. So more parts at once take longer."""
 NAMES = tuple(name for stage in STAGES for sequence in stage for name in sequence)
 TORCH_PYTHON = ".venv-torch/bin/python"
 TIMEOUT_SECONDS = 3600
