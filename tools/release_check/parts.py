@@ -11,7 +11,7 @@ from tools import promises, run_tests
 
 CI, DIST, MODES = "ci", "dist", "modes"
 TORCH_LABS = ("torch-images", "torchvision", "clinic-lora")
-"""A lab with torch needs 25 GB of disk, so these run one after the other."""
+"""A lab with torch needs a lot of disk space, so these run one after the other."""
 WITHOUT_LABS = ("processes", MODES, "local", "torch")
 """One of these at a time uses what two labs leave of two cores."""
 STAGES = (
