@@ -30,7 +30,7 @@ PARTS_AT_ONCE = 3
 NAMES = tuple(name for stage in STAGES for sequence in stage for name in sequence)
 TORCH_PYTHON = ".venv-torch/bin/python"
 TIMEOUT_SECONDS = 3600
-"""The limit of a test that has no mark `timeout`. It may first have to build a program or start a lab."""
+"""The limit of a test that has no mark `timeout`. It may first have to build a program."""
 PYTEST_OPTIONS = (
     *("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}"),
     "--override-ini=tmp_path_retention_policy=failed",  # the labs need the disk
