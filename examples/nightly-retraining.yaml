@@ -90,7 +90,7 @@ spec:
           containers:
             - name: retrain
               # Set this to the coordinator image in your registry.
-              image: hanse/coordinator:0.12.0
+              image: hanse/coordinator:0.13.0
               command:
                 - hanse
                 - trainings

@@ -17,12 +17,12 @@ from hanse.edge.membership import checks, join_progress
         ("no json", ("", False)),
         ("[]", ("", False)),
         ({"event": "client started"}, ("", False)),
-        ({"event": "joined the federation"}, ("zurich joined: the hub issued its certificate", False)),
+        ({"reason": "Joined"}, ("zurich joined: the hub issued its certificate", False)),
         (
-            {"event": "join failed", "error": "no hub\nanswers"},
+            {"reason": "JoinFailed", "error": "no hub\nanswers"},
             ("it cannot join yet: no hub answers; the agent tries again", False),
         ),
-        ({"event": "session open"}, ("", True)),
+        ({"reason": "HubConnected"}, ("", True)),
     ],
 )
 def test_what_an_agent_writes(line: Any, want: tuple[str, bool]) -> None:

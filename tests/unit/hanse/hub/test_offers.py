@@ -44,7 +44,7 @@ def test_each_cluster_has_the_answer_that_a_training_would_get() -> None:
         member("budapest"),
         member("cleveland", region="america"),
         member("long-beach", datasets=[]),
-        member("oslo", trainings=[{"namespace": "a", "name": "b"}]),
+        member("oslo", teams=[{"namespace": "a", "running": 1}]),
         member("zurich", connected=False),
     ]
     earlier = {

@@ -89,13 +89,11 @@ async def test_a_retry_demands_its_journal_only_until_it_has_resumed(scene: Scen
 
 @pytest.mark.parametrize(
     ("hanse", "is_older"),
-    [("", True), ("0.6.9", True), (version.VERSION, False), ("10.0.0", False), ("<b>", False)],
+    [("0.12.3", True), (version.VERSION, False), ("10.0.0", False), ("<b>", False)],
 )
 async def test_the_status_shows_an_older_aggregator(scene: Scene, hanse: str, is_older: bool) -> None:
     await scene.apply()
     assert ((await report(scene, hanse=hanse)).condition("UpToDate").status == "False") is is_older
-    failure = (await report(scene, WITH_MODEL, hanse=hanse)).condition("Failed")
-    assert ("Before 0.7.0" in failure.message) is (hanse == "")
 
 
 @pytest.mark.parametrize("number", [0, 1, 4])

@@ -39,7 +39,7 @@ class Owner:
 
 
 OWNER = Owner()
-IN_THE_JOB = {
+CHANGES = {
     "volume": OWNER.change("offer", mount=interface.Mount(DATA, {"configMap": {"name": "clean"}})),
     "mount path": OWNER.change("offer", mount=dataclasses.replace(OFFER.mount, path=DATA / "new")),
     "node config": OWNER.change("offer", node_config={**OFFER.node_config, "fold": 4}),
@@ -47,8 +47,6 @@ IN_THE_JOB = {
     "less memory": OWNER.change("allowed", limits={"memory": "1Gi"}),
     "a limit of CPU": OWNER.change("allowed", limits={**LIMITS, "cpu": "1"}),
     "release": OWNER.change("allowed", release=Release(arrays=("*",))),
-}
-CHANGES = IN_THE_JOB | {
     "nodes": OWNER.change("settings", node_selector={"zone": "b"}),
     "runtime class": OWNER.change("settings", runtime_class="gvisor"),
 }
@@ -102,10 +100,7 @@ def test_a_failed_client_gets_one_new_try_after_a_change() -> None:
     assert table.states() == {UID: lifecycle.State.FAILED}
 
 
-@pytest.mark.parametrize("is_annotated", [True, False], ids=["this version", "0.4.0"])
-async def test_a_restarted_agent_replaces_only_outdated_pods(
-    tmp_path: pathlib.Path, is_annotated: bool
-) -> None:
+async def test_a_restarted_agent_replaces_only_outdated_pods(tmp_path: pathlib.Path) -> None:
     async with (
         api_server.ApiServer(tmp_path) as server,
         await client.Client.connect(server.kubeconfig) as api,
@@ -128,15 +123,6 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
         installed = dataclasses.replace(ASSIGNMENT, app_digest="", client_app="client:app")
         allowed = dataclasses.replace(OWNER.allowed, setup=backend.setup_of(OWNER.allowed, OWNER.offer))
         pod = await backend.workload("hub", installed, allowed, OWNER.offer)
-        if not is_annotated:
-            del pod.pod.annotations[setups.ANNOTATION]
-            # These two are as a real API server stores them.
-            defaulted = interface.Mount(DATA, {"configMap": {"name": "rows", "defaultMode": 420}})
-            pod = dataclasses.replace(
-                pod,
-                resources=interface.Resources(limits={"memory": "2Gi"}),
-                pod=dataclasses.replace(pod.pod, mounts=(defaulted, *pod.pod.mounts[1:])),
-            )
         await runtime.start(pod)
         (existing,) = await backend.existing_clients()
         await runtime.close(0)
@@ -149,5 +135,5 @@ async def test_a_restarted_agent_replaces_only_outdated_pods(
 
     assert [name for name, owner in HARMLESS.items() if is_replaced(owner)] == []
     while_away = [name for name, owner in CHANGES.items() if is_replaced(owner)]
-    assert while_away == list(CHANGES if is_annotated else IN_THE_JOB)
+    assert while_away == list(CHANGES)
     assert all(is_replaced(OWNER, owner) for owner in CHANGES.values())

@@ -1,1 +1,0 @@
-"""Aliases: up to release 0.5.0, `coordinator.operator` had this name."""

@@ -1,1 +1,0 @@
-"""An alias of `coordinator.operator.sni_router`, which manifests start."""

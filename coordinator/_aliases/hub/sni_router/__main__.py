@@ -1,5 +1,0 @@
-"""`python -m coordinator.hub.sni_router DIRECTORY`: see `coordinator.operator.sni_router`."""
-
-import runpy
-
-runpy.run_module("coordinator.operator.sni_router", run_name="__main__")
