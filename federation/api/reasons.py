@@ -272,7 +272,7 @@ class TrainingReason(Documented):
     OLDER_AGGREGATOR = (
         "OlderAggregator",
         "The aggregator was started before an upgrade, or from an older spec.server.image. Suspend and "
-        "resume the training to replace it.",
+        "resume the training to replace it. The hub refuses one that is more than one minor version older.",
     )
     JOURNAL_OF_ANOTHER_APP = (
         "JournalOfAnotherApp",
@@ -548,6 +548,10 @@ class EdgeClusterReason(Documented):
     SESSION_CLOSED = "SessionClosed", "The agent closed its session, or the connection broke."
     HEARTBEAT_MISSED = "HeartbeatMissed", "The session is open, but heartbeats have stopped."
     AGENT_EVICTED = "AgentEvicted", "The agent's pod was evicted, as in a drain, and has not restarted."
+    AGENT_TOO_OLD = (
+        "AgentTooOld",
+        "The hub refuses the agent, which is more than one minor version older. Ask its owner to upgrade it.",
+    )
     DUPLICATE_AGENT = "DuplicateAgent", "A second agent has the cluster's certificate; the hub refuses it."
     ISSUED = "Issued", "The certificate is valid."
     EXPIRED = "Expired", "The certificate has expired. The cluster gets a new one when its agent reconnects."

@@ -4,7 +4,7 @@ gRPC's window is the same for all clients, and must suit the farthest one. What 
 line waits in the aggregator's memory, which then grows with the number of clients. So the aggregator reports
 how far a reply has arrived (`Arrivals`), and the client sends only a little ahead of that (`Pace`). As in
 BBR, the limit is a multiple of the highest recent speed and the shortest round trip. Small windows for all
-gave only 8 of 50 Mbit/s at 120 ms. A client of 0.2.0 does not pace, and can fill its window of 1.5 MiB.
+gave only 8 of 50 Mbit/s at 120 ms.
 
 Invariant: a sender that waits gets a report. Both sides count from the begin of a transfer, and the sender
 waits only while more bytes are under way than the receiver leaves unreported.

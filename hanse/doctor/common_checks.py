@@ -18,7 +18,7 @@ from federation.api import images as image_names
 from federation.kube import errors, kinds, stores
 from federation.runtime import jobs
 from federation.runtime import pods as workload_pods
-from federation.system import version
+from federation.system import releases, version
 from federation.trust import certificates
 from hanse import pods
 from hanse.api_server import access_control
@@ -36,14 +36,21 @@ BINDING_SECONDS = 120
 
 async def versions(installation: Installation) -> Findings:
     kubernetes = await installation.api.version()
-    if findings.minor_version(kubernetes) < OLDEST_KUBERNETES:
+    if releases.read_minor(kubernetes) < OLDEST_KUBERNETES:
         oldest = ".".join(map(str, OLDEST_KUBERNETES))
         yield findings.failed(f"Kubernetes is {kubernetes}", f"upgrade it to {oldest} or newer")
     running = (await probes.program(installation))["version"]
     if running == version.version():
         yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}")
     elif requirements.of_earlier_release(running, installation.side.name):
-        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; {upgrade_advice(running)}")
+        upgrade = f"{version.VERSION} supports an upgrade from this version"
+        yield findings.ok(f"Hanse {running} on Kubernetes {kubernetes}; {upgrade}")
+    elif not releases.is_supported(running):
+        yield findings.failed(
+            f"the {installation.side.program} is {running}, and {version.VERSION} upgrades only "
+            f"{releases.OLDEST} or later",
+            f"first {releases.advise_upgrade(running)}",
+        )
     else:
         yield findings.warning(
             f"the {installation.side.program} is {running}, and this command is {version.version()}",
@@ -51,23 +58,19 @@ async def versions(installation: Installation) -> Findings:
         )
 
 
-def upgrade_advice(running: str) -> str:
-    """Only the upgrade from one minor version to the next is tested with a running training."""
-    major, minor = findings.minor_version(running)
-    if (major, minor + 1) == findings.minor_version(version.VERSION):
-        return f"{version.VERSION} supports an upgrade from this version"
-    return f"upgrade it to {major}.{minor + 1} before you upgrade it to {version.VERSION}"
+async def find_version(installation: Installation) -> str:
+    """Return the installed version of Hanse. Without a running program, return the tag of its image."""
+    try:
+        return str((await probes.program(installation))["version"])
+    except (findings.NotChecked, errors.Forbidden):
+        return image_names.tag_of(installation.pod_spec["containers"][0]["image"])
 
 
 async def needs(installation: Installation) -> requirements.Requirements:
-    """Return what the installed release needs. Without a running program, its image's tag names it."""
+    """Return what the installed release needs."""
     if installation.needs is None:
-        try:
-            installed = (await probes.program(installation))["version"]
-        except (findings.NotChecked, errors.Forbidden):
-            installed = image_names.tag_of(installation.pod_spec["containers"][0]["image"])
-        # (0, 0): the tag is no version
-        if findings.minor_version(installed) in (findings.minor_version(version.VERSION), (0, 0)):
+        installed = await find_version(installation)
+        if releases.read_minor(installed) in (releases.OWN_MINOR, releases.NO_VERSION):
             installation.needs = installation.side.requirements_in(bundled.ROOT)
         else:
             installation.needs = requirements.of_earlier_release(installed, installation.side.name)

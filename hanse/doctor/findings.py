@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-import re
 from datetime import datetime, timedelta
 
 from federation.api import meta, sentences
@@ -65,12 +64,6 @@ def of_clock(node: str, asked_at: float, node_time: float, answered_at: float) -
         f"node {node} is {skew:.0f} s {'ahead of' if node_time > answered_at else 'behind'} this machine",
         f"synchronise both by NTP; from {limit:.0f} s between hub and edge, new certificates are refused",
     )
-
-
-def minor_version(version: str) -> tuple[int, int]:
-    """Return (1, 34) for `v1.34.2`; (0, 0) for a text that is no version."""
-    match = re.match(r"v?(\d{1,6})\.(\d{1,6})", version)
-    return (int(match[1]), int(match[2])) if match else (0, 0)
 
 
 def some(names: list[str]) -> str:

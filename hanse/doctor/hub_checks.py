@@ -9,9 +9,10 @@ from coordinator.operator.enrollment import ca_rotation
 from coordinator.operator.enrollment.certificate_records import Standing
 from federation.api import cluster, conditions
 from federation.kube import stores
+from federation.system import releases
 from federation.trust import bundle, pinning
 from hanse.api_server import kube_api, lab_addresses
-from hanse.doctor import common_checks, findings, history_checks, probes, volume_checks
+from hanse.doctor import common_checks, findings, history_checks, older_peers, probes, volume_checks
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.hub import ca_state, invitations, teams
@@ -123,7 +124,7 @@ async def _clusters(hub: Installation) -> Findings:
         )
     for version, names in by_version.items():
         hub_version = (await probes.program(hub))["version"]
-        if findings.minor_version(version) != findings.minor_version(hub_version):
+        if releases.read_minor(version) != releases.read_minor(hub_version):
             yield findings.warning(
                 f"the hub is {hub_version}, and these are {version}: {findings.some(names)}",
                 "upgrade the older side; only neighbouring versions work together",
@@ -176,4 +177,5 @@ CHECKS: dict[str, common_checks.Check] = {
     "history": history_checks.finished_trainings,
     "queues": _queues,
     "clusters": _clusters,
+    "older peers": older_peers.check,
 }

@@ -6,12 +6,11 @@ from collections.abc import Sequence
 
 from federation.api import conditions
 from federation.kube import client, stores
-from hanse.doctor import findings, probes
+from hanse.doctor import findings
 from hanse.doctor.common_checks import Findings
 from hanse.doctor.installations import Installation
 from hanse.edge.membership import edge_manifests, gate_mounts, join_progress
 
-_FIRST_WITH_GUARD = (0, 3)
 _OUT_OF_SERVICE = "node.kubernetes.io/out-of-service=nodeshutdown:NoExecute"
 _MOVE = 'choose storage in the network, as "When a node is lost" in docs/operate/resilience.md describes'
 
@@ -79,9 +78,6 @@ async def guard(edge: Installation) -> Findings:
     name = edge_manifests.guard_name(edge.namespace)
     for kind in edge_manifests.GUARD_KINDS:
         if await stores.find(edge.api, kind, name) is None:
-            release = findings.minor_version((await probes.program(edge))["version"])
-            if release < _FIRST_WITH_GUARD:
-                raise findings.NotChecked("this version installs none; the upgrade adds it")
             yield findings.warning(
                 f"{kind} {name} is missing, so nothing refuses to delete the namespace", edge.side.repair
             )

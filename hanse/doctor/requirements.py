@@ -1,7 +1,7 @@
 """What a release of Hanse needs in a cluster. Doctor compares an installation with its own release.
 
 So doctor can check a hub or an edge before an upgrade. `earlier_releases.json` has the requirements of the
-releases from which this one can upgrade; tools/earlier_requirements.py writes it from git's history.
+release from which this one can upgrade; tools/earlier_requirements.py writes it from git's history.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import Any
 import yaml
 
 from federation.kube import client
-from hanse.doctor import findings
+from federation.system import releases
 
 EARLIER_RELEASES = "earlier_releases.json"
 
@@ -66,8 +66,8 @@ def of_files(root: Path, side: str, definitions: list[str]) -> Requirements:
 
 def of_earlier_release(version: str, side: str) -> Requirements | None:
     """Return None for a version that is not recorded."""
-    releases = json.loads((importlib.resources.files(__package__) / EARLIER_RELEASES).read_text("utf-8"))
-    sides = releases.get(".".join(map(str, findings.minor_version(version))))
+    recorded = json.loads((importlib.resources.files(__package__) / EARLIER_RELEASES).read_text("utf-8"))
+    sides = recorded.get(".".join(map(str, releases.read_minor(version))))
     return None if sides is None else Requirements(**sides[side])
 
 

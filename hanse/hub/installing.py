@@ -10,7 +10,7 @@ from federation.api import conditions, images, sentences, server_pods
 from federation.kube import client, errors, stores
 from federation.wire import addresses
 from hanse.api_server import access_control, kube_api
-from hanse.distribution import image_tags
+from hanse.distribution import image_tags, upgrades
 from hanse.edge.membership import api_server_ports, applying, architectures, checks
 from hanse.hub import hub_manifests, hub_settings, invitations, overlays, pull_secrets, teams
 from hanse.session.errors import Failed, Refused
@@ -43,6 +43,7 @@ async def install(
     """Apply the hub's objects, and wait for its pods. Raises: Refused before any change; Failed."""
     api = session.api
     installed = await _find(api)
+    upgrades.check_installed("hub", images.tag_of(installed.image))
     if login is not None and not options.pull_secret:
         names = hub_settings.kubernetes_setting(installed.settings or {}, "image_pull_secrets")
         options = dataclasses.replace(options, pull_secret=names[0] if names else pull_secrets.DEFAULT_NAME)

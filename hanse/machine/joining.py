@@ -24,6 +24,7 @@ from federation.telemetry.log_reasons import LogReason
 from federation.trust import directory as trust
 from federation.wire import proxies
 from federation.wire.bandwidth import rates
+from hanse.distribution import upgrades
 from hanse.edge import machine_access, machines
 from hanse.edge.membership import bandwidth_limits, edge_manifests, installed, joining
 from hanse.machine import apparmor, command_link, service
@@ -151,6 +152,7 @@ def plan(request: joining.Request, *, in_foreground: bool) -> MachineJoinPlan:
     if len(os.fsencode(machine.at.socket)) > _LONGEST_SOCKET_PATH or set("%?#") & set(str(machine.at.socket)):
         raise Refused(f"{directory} is too long or unusual for a socket; name another in {machines.VARIABLE}")
     previous_version = "" if earlier is None else earlier.read_status().version
+    upgrades.check_installed("edge", previous_version)
     return MachineJoinPlan(
         machine, invitation, None if in_foreground else service.environment(), previous_version, installation
     )

@@ -22,6 +22,7 @@ from coordinator.operator import config, server
 from coordinator.operator.enrollment import authority
 from edge_agent.agent import hub_link, hub_sender, membership
 from federation.system import open_files, tasks
+from federation.system.version import VERSION
 from federation.telemetry import logs
 from federation.trust import credentials, identity
 from federation.wire.bandwidth import throttling
@@ -65,7 +66,7 @@ class _Agents:
         await hub_link.Link(
             channel,
             hub_sender.Sender(),
-            agent_version="bench",
+            agent_version=VERSION,
             rng=random.Random(name),
             on_assignments=on_assignments,
             on_connection=on_connection,

@@ -18,6 +18,7 @@ from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
 from federation.apps import bundle
 from federation.system import tasks
+from federation.system.version import VERSION
 from federation.trust import authorisation, interceptors
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
@@ -43,6 +44,7 @@ class AgentsHub(hanse_pb2_grpc.EnrollmentServicer, hanse_pb2_grpc.ControlService
         self.guard = interceptors.Guard(authorisation.control_scope(fakes.TRUST_DOMAIN))
         self.control_address = ""
         self.joins = 0
+        self.version = VERSION
         self.directory = pathlib.Path()
         self.lifetime = dt.timedelta(hours=1)
 
@@ -86,7 +88,7 @@ class AgentsHub(hanse_pb2_grpc.EnrollmentServicer, hanse_pb2_grpc.ControlService
         assert hello.WhichOneof("body") == "hello"
         yield hanse_pb2.HubMessage(
             welcome=hanse_pb2.AgentWelcome(
-                protocol=1, heartbeat_interval_seconds=60, hub="hub.example", knows_eviction=True
+                protocol=1, heartbeat_interval_seconds=60, hub="hub.example", version=self.version
             )
         )
 
@@ -250,7 +252,7 @@ class RunningAgent:
             now=lambda: self.now,
             leaving=self.leaving,
         )
-        agent = agents.Agent(settings, agent_version="0")
+        agent = agents.Agent(settings, agent_version=VERSION)
 
         async def stay_connected() -> None:
             async with agent.link_to(hub_access.Hub(channel, fakes.TRUST_DOMAIN)) as link:

@@ -19,6 +19,7 @@ from coordinator.operator.enrollment import tokens
 from federation.apps import bundle
 from federation.kube import object_watch, stores
 from federation.runtime import interface as runtimes
+from federation.system.version import VERSION
 from federation.trust import credentials, keys, pinning
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
@@ -89,7 +90,7 @@ class LocalHub:
                     token=self.tokens[token].text,
                     cluster=cluster,
                     csr_pem=keys.request(key),
-                    agent_version="0.1",
+                    agent_version=VERSION,
                     labels={"region": "europe"},
                 )
             )
@@ -132,12 +133,12 @@ class Agent:
         self.stub = pb_grpc.ControlStub(channel)
         self.call = self.stub.Session()
 
-    async def say_hello(self, instance: str = "by-hand", **fields: Any) -> None:
+    async def say_hello(self, instance: str = "by-hand", agent_version: str = VERSION, **fields: Any) -> None:
         await self.call.write(
             pb.AgentMessage(
                 hello=pb.AgentHello(
                     protocol=pb.ProtocolRange(oldest=1, newest=1),
-                    agent_version="0.1",
+                    agent_version=agent_version,
                     instance=instance,
                     **fields,
                 )

@@ -17,8 +17,17 @@ from coordinator.aggregator.exchange import traffic as traffic_module
 from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
 from federation.system import tasks
+from federation.system.version import VERSION
 from federation.telemetry import logs
-from federation.wire import acknowledgements, codec, delta_encoding, frames, outbox, pacing, transfers
+from federation.wire import (
+    acknowledgements,
+    codec,
+    delta_encoding,
+    frames,
+    outbox,
+    pacing,
+    transfers,
+)
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 
@@ -186,6 +195,7 @@ class Session:
             chunk_bytes=self._client.chunk_bytes,
             encoding=self._encoding,
             wants_positions=True,
+            version=VERSION,
             wants_output=wants_output,
             paces=self._arrivals is not None,
             short_wait_seconds=self._confirmations.short_wait_seconds,

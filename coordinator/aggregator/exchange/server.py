@@ -31,7 +31,7 @@ QUIET_SECONDS, PING_ANSWER_SECONDS = 20, 10
 WINDOWS_BYTES = 8 * 1024 * 1024
 """How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
 many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
-Many clients stay far below their windows, unless they are too old to pace (federation/wire/pacing.py).
+Many clients stay far below their windows, because they pace their uploads (federation/wire/pacing.py).
 """
 
 WIDEST_WINDOW_BYTES = 4 * 1024 * 1024

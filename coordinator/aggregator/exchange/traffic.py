@@ -45,13 +45,13 @@ class Traffic:
         self._node, self._settings, self._driver = node, settings, driver
         self._is_needed, self._show = is_needed, show
         self._link_meter = bandwidth.LinkMeter()
-        self._knows_differences = self._reports_positions = False
+        self._knows_differences = False
         self._limit = rates.Limit()
         self._timer: asyncio.TimerHandle | None = None
         self._is_shown = False
 
     def link_up(self, hello: pb.ClientHello) -> None:
-        self._knows_differences, self._reports_positions = hello.knows_differences, hello.reports_positions
+        self._knows_differences = hello.knows_differences
         self._limit = announcement.read(hello)
 
     def link_lost(self) -> None:
@@ -83,8 +83,6 @@ class Traffic:
         for frame in together:
             if isinstance(frame, frames.Chunk):
                 meter.count(frame, now)
-                if not self._reports_positions:  # the best guess is that the earlier chunks have arrived
-                    self.downloaded(meter.latest_id, frame.offset)
             elif frame.HasField("begin"):
                 meter.begin(frame.begin, now)
 

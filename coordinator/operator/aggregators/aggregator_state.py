@@ -19,7 +19,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from coordinator.aggregator import final_report
-from coordinator.operator.planning import prerequisites, snapshot
+from coordinator.operator.planning import older_aggregators, prerequisites, snapshot
 from federation.api import reasons
 from federation.api import training as training_api
 from federation.system import backoff
@@ -99,9 +99,9 @@ _NOT_NOW = {
 
 JOURNAL_GONE = final_report.build(
     reasons.TrainingReason.JOURNAL_GONE,
-    "The retry cannot resume, because the journal's updates are gone: an aggregator older than 0.7.0 has "
-    "deleted them at the failure, or the volume was lost. Nothing was trained or deleted. To continue from a "
-    "stored model, name its URL in spec.model.from of another training.",
+    "The retry cannot resume, because the journal's updates are gone, as after the loss of its volume. "
+    "Nothing was trained or deleted. To continue from a stored model, name its URL in spec.model.from of "
+    "another training.",
 )
 
 
@@ -316,8 +316,13 @@ def observed(
         recovering=None,
     )
     if process.exit is None:
-        return _running(training, process, aggregator, has_reported=has_reported, now=now)
-    return _ended(training, process, aggregator)
+        aggregator = _running(training, process, aggregator, has_reported=has_reported, now=now)
+    else:
+        aggregator = _ended(training, process, aggregator)
+    refusal = older_aggregators.find_refusal(training, aggregator.version)
+    if refusal is not None and aggregator.recovering is not None:
+        return dataclasses.replace(aggregator, recovering=refusal)
+    return aggregator
 
 
 def _running(

@@ -13,6 +13,7 @@ from edge_agent.gate.filtering import inbox, waiting
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filters import replies
 from federation.system import tasks
+from federation.system.version import VERSION
 from federation.wire import codec, denials, frames, limits, outbox, protocol
 from federation.wire import hanse_pb2 as pb
 
@@ -124,7 +125,7 @@ class ClientSide:
         self._cannot_load, self._arriving, self._is_ending = False, None, False
         self._queue = self._create_queue()
         welcome = pb.ClientWelcome(
-            protocol=version, receiving=await waiting.run_in_thread(self._inbox.link_up)
+            protocol=version, version=VERSION, receiving=await waiting.run_in_thread(self._inbox.link_up)
         )
         await call.write(frames.serialise(pb.AggregatorFrame(welcome=welcome)))
         self._outbox.link_up(first.hello.receiving, first.hello.held)

@@ -13,6 +13,7 @@ from edge_agent.gate import redialing, upstream
 from edge_agent.gate.filtering import inbox, message_files, waiting
 from edge_agent.gate.filtering import spool as spools
 from federation.system import tasks
+from federation.system.version import VERSION
 from federation.trust import calls
 from federation.wire import codec, frames, limits, outbox, pacing, protocol
 from federation.wire import hanse_pb2 as pb
@@ -48,7 +49,6 @@ class HubSide:
         self._outbox = outbox.Outbox(receiver_holds=False, repeats_bytes=True)
         self._queue = outbox.FrameQueue(self._outbox, lambda begin: pb.ClientFrame(begin=begin))
         self._wake = asyncio.Event()
-        self._reports_positions = False
         self._arriving_id = self._last_settled = ""
         self._greeted_at = 0.0
 
@@ -70,10 +70,10 @@ class HubSide:
             held=list(self._inbox.held),
             receiving=await waiting.run_in_thread(self._inbox.link_up),
             warm=True,
-            reports_positions=True,
-            can_pace=True,
+            version=VERSION,
             last_settled=self._last_settled,
             output_offer=pb.OUTPUT_OFFER_FILTERED,
+            **protocol.build_flags("ClientHello"),
         )
         self._greet(hello)
         self._greeted_at = time.monotonic()
@@ -112,7 +112,6 @@ class HubSide:
                         return
 
     async def _accept_welcome(self, welcome: pb.ClientWelcome) -> None:
-        self._reports_positions = welcome.wants_positions
         unconfirmed = self._outbox.waiting
         pace = pacing.agreed(welcome, self._greeted_at, time.monotonic)
         self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes, pace=pace)
@@ -138,7 +137,7 @@ class HubSide:
         """More chunks of this message will follow."""
         if self._outbox.downloads():
             self._wake.set()
-        if self._reports_positions and chunk.offset // self._report_bytes < chunk.end // self._report_bytes:
+        if chunk.offset // self._report_bytes < chunk.end // self._report_bytes:
             # By bytes and not by time, which an app could influence.
             position = pb.TransferPosition(transfer_id=self._arriving_id, offset=chunk.end)
             self._queue.send(pb.ClientFrame(arrived=position))

@@ -1,4 +1,4 @@
-"""Agents of this version and of earlier ones at a hub that has no turn left for a greeting."""
+"""An agent at a hub that has no turn left for a greeting."""
 
 import pathlib
 import random
@@ -11,9 +11,10 @@ import structlog.testing
 from coordinator.operator.sessions import admission
 from edge_agent.agent import hub_link, hub_sender
 from federation.system import tasks
+from federation.system.version import VERSION
 from federation.wire.bandwidth import throttling
 from tests.fakes import waiting
-from tests.fakes.running_hub import Agent, LocalHub, running
+from tests.fakes.running_hub import LocalHub, running
 
 
 @pytest.fixture
@@ -32,7 +33,7 @@ async def test_an_agent_returns_when_it_is_told_to(hub: LocalHub) -> None:
     link = hub_link.Link(
         channel,
         hub_sender.Sender(),
-        agent_version="0.1",
+        agent_version=VERSION,
         rng=random.Random(1),
         on_assignments=lambda *_: None,
     )
@@ -48,8 +49,3 @@ async def test_an_agent_returns_when_it_is_told_to(hub: LocalHub) -> None:
     assert delays()[0] == pytest.approx(0.3, abs=0.01)
     assert time.monotonic() - began >= 2 * admission.QUEUE_SECONDS + 0.3
     assert not hub.app.listeners.control_guard.denied  # an alert counts denials
-
-
-async def test_an_agent_that_knows_no_time_to_return_is_greeted(hub: LocalHub) -> None:
-    async with hub.channel(await hub.join("zurich")) as channel:
-        assert (await Agent(channel).take_part()).name == "hospitals"

@@ -10,8 +10,8 @@ from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.api.release import Release
-from federation.wire import frames, pacing, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire import pacing
 from tests.fakes import exchange as fakes
 from tests.fakes import filtered_edge, gated_edge
 from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of, weights
@@ -77,28 +77,6 @@ def test_a_reply_that_is_refused_by_its_header_does_not_hold_up_the_next(federat
         replies = federation.grid.send_and_receive(messages)
         answered = {reply.metadata.src_node_id for reply in replies if not reply.has_error()}
         assert (fakes.node("zurich") not in answered) == is_refused
-
-
-@pytest.mark.parametrize("can_pace", [True, False], ids=["today", "0.2.0"])
-def test_only_a_client_that_can_pace_gets_reports(federation, can_pace):
-    async def upload():
-        async with federation.session(federation.credentials_of(fakes.identity("zurich"))) as call:
-            versions = pb.ProtocolRange(oldest=protocol.OLDEST, newest=protocol.NEWEST)
-            await call.write([pb.ClientFrame(hello=pb.ClientHello(protocol=versions, can_pace=can_pace))])
-            incoming = fakes.Frames(call)
-            welcome = (await incoming.read()).welcome
-            reply = filtered_edge.reply("m-1", filtered_edge.records({"w": weights(MB)}))
-            begin = pb.TransferBegin(transfer_id="m-1.reply", total_bytes=reply.total_bytes())
-            await call.write([pb.ClientFrame(begin=begin)])
-            for number, data in enumerate(reply.chunks(chunk_bytes=CHUNK_BYTES)):
-                await call.write([frames.Chunk(number * CHUNK_BYTES, data)])
-            kinds = set()
-            while not kinds >= {"received", *(["arrived"] if can_pace else [])}:
-                kinds.add((await incoming.read()).WhichOneof("body"))
-            return welcome.paces, "arrived" in kinds
-
-    federation.expect("zurich")
-    assert federation.call(upload()) == (can_pace, can_pace)
 
 
 async def test_a_filtering_gate_waits_for_the_hubs_report(tmp_path):

@@ -2,8 +2,8 @@
 
 import pytest
 
-from federation.system import version
-from hanse.doctor import common_checks, findings, requirements
+from federation.system import releases, version
+from hanse.doctor import requirements
 from tools import earlier_requirements
 
 
@@ -13,14 +13,8 @@ def test_the_record_is_that_of_the_releases_in_git():
 
 
 def test_the_release_before_this_one_is_recorded():
-    major, minor = findings.minor_version(version.VERSION)
+    major, minor = releases.read_minor(version.VERSION)
     needs = requirements.of_earlier_release(f"{major}.{minor - 1}.7", "hub")
     assert needs, "add it to tools/earlier_requirements.py, and run that"
     assert "ClusterRole create jobs.batch " in needs.permissions
     assert ".spec.dataset" in needs.fields["federatedtrainings.hanse.dev"]
-
-
-def test_an_upgrade_skips_no_version():
-    major, minor = findings.minor_version(version.VERSION)
-    assert "supports an upgrade" in common_checks.upgrade_advice(f"{major}.{minor - 1}.7")
-    assert "upgrade it to 0.3 before" in common_checks.upgrade_advice("0.2.0")

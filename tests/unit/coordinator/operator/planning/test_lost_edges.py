@@ -61,6 +61,19 @@ def test_it_waits_for_days_with_the_cause_and_then_resumes(
     assert desired.plan(back).stage is desired.Stage.STARTING
 
 
+@pytest.mark.parametrize("client", ["Lost", "Training"])
+def test_a_member_whose_agent_is_refused_shows_the_refusal(client: str) -> None:
+    away = away_for(10, refusal="The hub refuses the agent.")
+    progress = dataclasses.replace(away.aggregator.progress, clusters={"b": ClusterProgress(client)})
+    away = dataclasses.replace(away, aggregator=dataclasses.replace(away.aggregator, progress=progress))
+    entry = scene.rendered(away)["clusters"][1]
+    assert (entry["state"], entry["reason"], entry["message"]) == (
+        client,
+        "AgentTooOld",
+        "The hub refuses the agent.",
+    )
+
+
 def test_a_restart_of_the_hub_does_not_delay_the_pause() -> None:
     restarted = away_for(250, disconnected_at=scene.NOW - 5, shown_absent_at=scene.NOW - 250)
     assert desired.plan(restarted).stage is desired.Stage.WAITING
