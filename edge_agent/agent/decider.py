@@ -104,7 +104,7 @@ class Decider:
         setup = self._backend.setup_of(decided, adapt_offer(offer, decided))
         if self._backend.is_simulated:
             # Its user owns the data. It has no revisions, because a resumed run has the same data elsewhere.
-            return dataclasses.replace(decided, setup=setup, allows_output=True)
+            return dataclasses.replace(decided, setup=setup, allows_output=True, is_simulated=True)
         try:
             revision = self._backend.gate.revisions.follow(assignment, offer)
         except revisions.DamagedRecord as error:

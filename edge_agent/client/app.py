@@ -21,6 +21,7 @@ from flwr.clientapp import ClientApp
 from edge_agent.client import (
     app_output,
     device_errors,
+    error_texts,
     garbage,
     hangs,
     kept_models,
@@ -156,7 +157,7 @@ class Client:
         context = host.make_context(run_id, node_id, config.node_config, loaded.run_config, loaded.state)
         if config.stops_when_idle:
             exchange.declare_stoppable()
-        app = _adapt(loaded.app)
+        app = _adapt(loaded.app, config)
         if loaded.script_variables is not None:
             app = restarts.keep_state(app, loaded, exchange, config.data_revision)
         app = watchdog.around(device_errors.guard(kept_models.for_services(app, config)))
@@ -183,6 +184,7 @@ class Client:
             encoding=lambda: exchange.encoding,
             data_revision=config.data_revision,
             sync_files=loaded.sync_files,
+            error_substitute=config.error_substitute,
         )
         training = f"{config.training_namespace}/{config.training_name}"
         log.info("client app loaded", training=training, node_id=node_id)
@@ -235,8 +237,10 @@ def _refuse(exchange: link.ExchangeLink, reason: reasons.ClusterReason, message:
     return 1
 
 
-def _adapt(app: ClientApp | group.RankGroup) -> shutdown.App:
-    return app if isinstance(app, group.RankGroup) else older_clients.adapted(app)
+def _adapt(app: ClientApp | group.RankGroup, config: client_config.ClientConfig) -> shutdown.App:
+    if isinstance(app, group.RankGroup):  # each rank does this for itself
+        return app
+    return error_texts.withhold_returned(older_clients.adapted(app), config.error_substitute)
 
 
 def _write_termination_message(

@@ -136,7 +136,17 @@ class ClientConfig(pydantic.BaseModel):
     """Whether the owner's rule has allowed an evaluation. The app then gets no other message."""
     kept_model: KeptModel | None = None
     """Set if the client evaluates a model for a model service."""
+    sends_error_text: bool = False
+    """Whether the text of the app's errors may leave. An agent of 0.12.0 does not say, so it stays."""
     log_level: LogLevel = "INFO"
+
+    @property
+    def error_substitute(self) -> str:
+        """What the hub gets instead of an error's text; empty if it gets the text."""
+        if self.sends_error_text:
+            return ""
+        command = f"hanse logs {self.training_namespace}/{self.training_name}"
+        return f"(the text stays at the edge, whose owner can read it with `{command}`)"
 
     @classmethod
     def read(cls, text: bytes) -> ClientConfig:

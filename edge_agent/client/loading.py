@@ -62,8 +62,8 @@ def locate_directory(config: client_config.ClientConfig) -> pathlib.Path | None:
 
 def locate_app_code(config: client_config.ClientConfig) -> tracebacks.AppCode:
     if (directory := locate_directory(config)) is None:
-        return tracebacks.AppCode(reference=config.client_app or "")
-    return tracebacks.AppCode(directory)
+        return tracebacks.AppCode(reference=config.client_app or "", substitute=config.error_substitute)
+    return tracebacks.AppCode(directory, substitute=config.error_substitute)
 
 
 def unpack_app(config: client_config.ClientConfig) -> pathlib.Path | None:
@@ -138,8 +138,12 @@ def _seed_script(
 
 def describe_error(config: client_config.ClientConfig, error: Exception) -> str:
     """Return why an app cannot be loaded, with the place in its code."""
-    frames = failures.app_frames("\n".join(locate_app_code(config).traceback(error.__cause__ or error)))
-    description = f"{error} ({frames[-1].location})" if frames else str(error)
+    app_code, cause, text = locate_app_code(config), error.__cause__, str(error)
+    if app_code.substitute and isinstance(error, host.AppNotLoadable) and cause is not None:
+        type_name = "" if isinstance(cause, app_errors.ShareableError) else f"{type(cause).__name__}: "
+        text = f"{error.problem}: {type_name}{app_code.describe(cause)}"
+    frames = failures.app_frames("\n".join(app_code.traceback(cause or error)))
+    description = f"{text} ({frames[-1].location})" if frames else text
     upgrade = host.advise_upgrade(locate_directory(config), error.__cause__ or error)
     return f"{description}; {upgrade}" if upgrade else description
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 
 from flwr.app import Message, RecordDict
 
-from edge_agent.client import rounding, saved_generators, saved_state, worker
+from edge_agent.client import error_texts, rounding, saved_generators, saved_state, worker
 from federation.flower import messages as flower_messages
 from federation.system import failpoints
 from federation.telemetry import logs
@@ -72,6 +72,7 @@ class MessageHandler:
         encoding: Callable[[], pb.ReplyEncoding] = pb.ReplyEncoding,
         data_revision: int = 0,
         sync_files: Callable[[], bool] = lambda: False,
+        error_substitute: str = "",
     ) -> None:
         """Send the replies that an earlier process has saved.
 
@@ -83,6 +84,7 @@ class MessageHandler:
         encoding: how the aggregator wants replies.
         data_revision: of the data that this process has opened.
         sync_files: see `SavedState.save_answer`.
+        error_substitute: see `ClientConfig.error_substitute`.
         """
         self._data_revision, self._sync_files = data_revision, sync_files
         self._encoding, self._generators = encoding, generators
@@ -90,7 +92,7 @@ class MessageHandler:
         self._adds_noise = adds_noise
         for reply in saved.list_earlier_replies() if saved is not None else ():
             log.info("kept reply is offered", transfer_id=reply.header.message_id)
-            send(reply)
+            send(error_texts.withhold_saved(reply, error_substitute))
 
     def take(self, message: Message) -> None:
         """Answer a message. If an earlier process has answered it, the app is not called again.

@@ -12,7 +12,7 @@ from flwr.app import Array, ArrayRecord, Context, Message, RecordDict
 
 from edge_agent.client import config as client_config
 from edge_agent.client import shutdown
-from federation.apps import bundle
+from federation.apps import bundle, errors
 from federation.apps import config as app_config
 from federation.models import personal_state
 from federation.system import durable
@@ -20,7 +20,7 @@ from federation.system import durable
 _OF_HANSE = "hanse.dev/"
 
 
-class UnusableState(Exception):
+class UnusableState(errors.ShareableError):
     """What the app has left in `context.state` cannot be served. The text has the next step."""
 
 

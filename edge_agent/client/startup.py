@@ -184,4 +184,5 @@ def _reporting_disk_faults() -> Iterator[None]:
     except OSError as error:
         log.error("state of the client app not read", detail=str(error))
         cause = reasons.ClusterReason.STORAGE_FULL if durable.is_full(error) else None
-        raise StartupError(cause, str(error)) from error
+        # The error's own text has a path, and an app may name its files after people.
+        raise StartupError(cause, error.strerror or type(error).__name__) from error

@@ -91,9 +91,9 @@ class Worker:
     def answer(self, message: Message) -> Answer:
         """Return the app's reply to a message, or an error reply if there is none.
 
-        Errors: an exception of the app becomes Flower's code 2 with its type and text, as in Flower. An app
-        that calls `exit` or returns something that is not a reply to this message becomes code 8 or 2. Only
-        KeyboardInterrupt is raised.
+        Errors: an exception of the app becomes Flower's code 2 with its type, and with its text if that may
+        leave. An app that calls `exit` or returns something that is not a reply to this message becomes code
+        8 or 2. Only KeyboardInterrupt is raised.
         State: `context.state` and changes of the two configs are kept, also after an exception. Other
         attributes of the context are not, as in Flower.
         """
@@ -109,14 +109,15 @@ class Worker:
             reply: object = self._app(message, context)
             secret_seeds.check()  # the app may have imported a library only now
         except SystemExit as exit_call:
+            text = self._app_code.describe(exit_call)
+            call = f"exit {text}" if text and text == self._app_code.substitute else f"exit({exit_call.code})"
             return self._report_failure(
-                message, exit_call, host.ERROR_APP_CRASHED, f"the ClientApp called exit({exit_call.code})"
+                message, exit_call, host.ERROR_APP_CRASHED, f"the ClientApp called {call}"
             )
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a user's app may raise anything
-            # The reason has Flower's format, because apps and strategies read it.
-            return self._report_failure(message, error, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
+            return self._report_failure(message, error, host.ERROR_APP_RAISED, self._format_reason(error))
         if isinstance(reply, Answer):  # the failure of a rank, with its traceback
             return reply
         if not isinstance(reply, Message):
@@ -131,14 +132,23 @@ class Worker:
             return Answer(_build_error_reply(message, host.ERROR_APP_RAISED, reason))
         return Answer(reply)
 
-    @staticmethod
-    def replace_unsendable(message: Message, error: Exception) -> Message:
+    def replace_unsendable(self, message: Message, error: Exception) -> Message:
         """Return an error reply in place of a reply that cannot be sent."""
-        return _build_error_reply(message, host.ERROR_APP_RAISED, f"{type(error)}:<'{error}'>")
+        return _build_error_reply(message, host.ERROR_APP_RAISED, self._format_reason(error))
+
+    def _format_reason(self, error: BaseException) -> str:
+        """Use Flower's format, because apps and strategies read it."""
+        return f"{type(error)}:<'{self._app_code.describe(error)}'>"
 
     def _report_failure(self, message: Message, error: BaseException, code: int, reason: str) -> Answer:
+        whole_reason = (
+            reason.replace(self._app_code.substitute, str(error)) if self._app_code.substitute else reason
+        )
         log.error(
-            "client app failed", message_type=message.metadata.message_type, reason=reason, exc_info=True
+            "client app failed",
+            message_type=message.metadata.message_type,
+            reason=whole_reason,
+            exc_info=True,
         )
         return Answer(_build_error_reply(message, code, reason), self._app_code.traceback(error))
 

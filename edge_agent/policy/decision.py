@@ -116,6 +116,7 @@ class Allowed:
     allows_output: the rules and the training permit the app's output; `sends_output` has the result.
     idle_seconds: after which an idle client is stopped; 0 if it keeps running, perhaps for `idle_obstacle`.
     idle_rule, idle_limit_seconds: the rule that requires such stops, and its limit; empty and 0 without one.
+    is_simulated: set by the agent of a simulation, whose user owns the data.
     setup, data_revision: set by the agent; see `agent.clients.setups` and `agent.gate_control.revisions`.
     """
 
@@ -143,6 +144,7 @@ class Allowed:
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)
     data_revision: int = 0
     allows_output: bool = False
+    is_simulated: bool = False
     idle_seconds: int = 0
     idle_limit_seconds: int = 0
     idle_rule: str = ""
@@ -156,6 +158,11 @@ class Allowed:
         private datasets always have a `release`. The host of an attested aggregator could read its log.
         """
         return self.allows_output and self.release is None and self.attestation is None
+
+    @property
+    def sends_error_text(self) -> bool:
+        """Whether the client puts the text of an app's error, which can quote a row, into its reply."""
+        return self.sends_output or self.is_simulated
 
     @property
     def may_share_noise(self) -> bool:

@@ -1,13 +1,26 @@
 """The errors that a Flower app can have before it runs.
 
-All but `NoResult` are subclasses of `AppError`, so callers can catch that and show its text. Each text is
-one sentence that names the file, key or module at fault.
+Callers can catch `AppError` and show its text, which is one sentence that names the file, key or module at
+fault. The text of an exception leaves an edge only if it is a `ShareableError`, or if the owner allows that.
 """
 
 from federation.api import user_errors
 
 
-class AppError(user_errors.Refused):
+class ShareableError(Exception):
+    """Marks an exception whose text is one of Hanse's own sentences, which quote no data."""
+
+    @property
+    def shared_text(self) -> str:
+        """What the hub may read."""
+        return str(self)
+
+
+class ShareableValueError(ShareableError, ValueError):
+    """The data or a call do not fit the training's settings."""
+
+
+class AppError(ShareableError, user_errors.Refused):
     """The app cannot be used. The text says what to change."""
 
 
@@ -75,5 +88,5 @@ class InvalidBlob(AppError):
     """A wheel or a declared file is missing, has another hash than the lock says, or is unsafe to unpack."""
 
 
-class NoResult(ValueError):
+class NoResult(ShareableValueError):
     """A ServerApp raises this to end its training with one sentence for the user, and without a traceback."""

@@ -18,6 +18,7 @@ import traceback
 from pathlib import Path
 
 from federation.api import failures, sentences
+from federation.apps import errors
 
 MAXIMUM_LINES = 16
 
@@ -34,10 +35,27 @@ class AppCode:
 
     directory: the unpacked bundle; None for an installed app.
     reference: `module:attribute` of an installed app. Its top-level package is the app.
+    substitute: what replaces the text of an exception, which can quote a row; empty if texts are shown.
     """
 
     directory: Path | None = None
     reference: str = ""
+    substitute: str = ""
+
+    def describe(self, error: BaseException) -> str:
+        """Return an exception's text, as far as it may be shown."""
+        if not self.substitute:
+            return str(error)
+        match error.args:
+            case (errors.ShareableError() as wrapped,):  # as in `raise ValueError(error)`
+                return wrapped.shared_text
+            case () | (None,) | (int(),) if isinstance(error, SystemExit):
+                return str(error)
+        if isinstance(error, errors.ShareableError):
+            return error.shared_text
+        if isinstance(error, ModuleNotFoundError) and error.name:
+            return f"No module named {error.name!r}"
+        return self.substitute
 
     def has_module(self, name: str) -> bool:
         """Whether an imported module is the app's own."""
@@ -85,7 +103,7 @@ class AppCode:
         if frames and not frames[-1].is_of_app:
             positions.append(len(frames) - 1)
         lines = [line for position in positions for line in frames[position].lines()]
-        return (*lines, *_exception_lines(error))
+        return (*lines, *_exception_lines(f"{type(error).__name__}: {self.describe(error).strip()}"))
 
     def _frame(self, filename: str, line: int, function: str) -> failures.Frame:
         code = sentences.bounded(linecache.getline(filename, line).strip(), _CODE_CHARACTERS)
@@ -141,9 +159,8 @@ def _joined(tokens: list[tokenize.TokenInfo]) -> str:
     return text
 
 
-def _exception_lines(error: BaseException) -> list[str]:
-    text = f"{type(error).__name__}: {str(error).strip()}".removesuffix(": ")
-    lines = [line.strip() for line in text.splitlines() if line.strip()]
+def _exception_lines(text: str) -> list[str]:
+    lines = [line.strip() for line in text.removesuffix(": ").splitlines() if line.strip()]
     if len(lines) > _EXCEPTION_LINES:
         lines[_EXCEPTION_LINES - 1 : -1] = ["..."]
     return [sentences.bounded(line, failures.ERROR_CHARACTERS) for line in lines]

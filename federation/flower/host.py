@@ -62,11 +62,16 @@ class AppNotLoadable(Exception):
         if reference == app_scripts.CLIENT_APP:
             problem = "the client's script did not hand over a client"
         super().__init__(f"{problem}: {last_line}")
+        self.problem = problem
         self.reference, self.module, self.last_line = reference, module, last_line
 
 
-class _InvalidReference(Exception):
+class _InvalidReference(errors.ShareableError):
     """Flower's loader raises this for a reference that does not exist."""
+
+    @property
+    def shared_text(self) -> str:
+        return str(self).strip().splitlines()[0]
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -166,7 +171,7 @@ def _loading(reference: str) -> Iterator[None]:
     except (KeyboardInterrupt, GeneratorExit):
         raise
     except _InvalidReference as error:
-        raise AppNotLoadable(reference, _module(reference), str(error).strip().splitlines()[0]) from error
+        raise AppNotLoadable(reference, _module(reference), error.shared_text) from error
     except (errors.NoResult, errors.AppError) as error:
         raise AppNotLoadable(reference, _module(reference), str(error)) from error
     except SystemExit as error:

@@ -19,6 +19,13 @@ from federation.wire import hanse_pb2 as pb
 
 _OLDER_NAMES: Final = {MessageType.TRAIN: "fit", MessageType.EVALUATE: "evaluate"}
 
+_STATUS_RECORDS: Final = (
+    "fitres.status",
+    "evaluateres.status",
+    "getparametersres.status",
+    "getpropertiesres.status",
+)
+
 _OLDER_KEYS: Final = {"proximal-mu": "proximal_mu"}
 """Values that Flower's strategies send, with the names that their older versions use."""
 
@@ -60,6 +67,14 @@ def adapted(app: ClientApp) -> Callable[[Message, Context], Message]:
 def parameters_in(content: RecordDict) -> ArrayRecord:
     """Return the arrays in the reply to a GET_PARAMETERS message; none if the client lacks that method."""
     return _arrays(recorddict_compat.recorddict_to_getparametersres(content, keep_input=True).parameters, [])
+
+
+def is_status(name: str, record: object) -> bool:
+    """Whether a record is the status that the older API adds to each reply."""
+    if not isinstance(record, ConfigRecord) or name not in _STATUS_RECORDS:
+        return False
+    has_its_keys = record.keys() == {"code", "message"}
+    return has_its_keys and isinstance(record["code"], int) and isinstance(record["message"], str)
 
 
 def is_placeholder(entries: Sequence[pb.ArrayEntry]) -> bool:

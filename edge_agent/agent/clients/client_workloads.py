@@ -243,6 +243,7 @@ def build_process(
     directory = paths.client(assignment)
     client_config = _build_config(
         assignment,
+        allowed,
         cluster=cluster,
         aggregator_address=upstream.address,
         aggregator_server_name=upstream.server_name,
@@ -254,7 +255,6 @@ def build_process(
         results_directory=None if results is None else results / _locate_results(assignment),
         files_directory=files,
         log_level=log_level,
-        data_revision=allowed.data_revision,
     )
     return interface.Workload(
         name=make_name(assignment.uid, assignment.name),
@@ -288,6 +288,7 @@ def build_pod(
         raise offers.DatasetUnavailable(offer.unavailable or f"dataset {offer.name} has no volume")
     client_config = _build_config(
         assignment,
+        allowed,
         cluster=settings.cluster,
         aggregator_address=addresses.join(prepared.gate.ip, prepared.gate.port),
         aggregator_server_name=addresses.GATE_SERVER_NAME,
@@ -305,7 +306,6 @@ def build_pod(
         ),
         node_addresses=dict(settings.node_addresses),
         termination_log=pathlib.Path(interface.TERMINATION_LOG),
-        data_revision=allowed.data_revision,
         kept_model=None if prepared.models is None else prepared.models[1],
         log_level=settings.log_level,
     )
@@ -413,8 +413,10 @@ def _build_check(
     return interface.Preparation(image, argv, resources=resources, reads=folders)
 
 
-def _build_config(assignment: assignments.Checked, **fields: Any) -> config.ClientConfig:
-    """Return a client's configuration. fields: the fields that do not come from the assignment."""
+def _build_config(
+    assignment: assignments.Checked, allowed: decision.Allowed, **fields: Any
+) -> config.ClientConfig:
+    """Return a client's configuration. fields: those that depend on where the client runs."""
     return config.ClientConfig(
         dataset=assignment.dataset,
         training_namespace=assignment.namespace,
@@ -427,6 +429,8 @@ def _build_config(assignment: assignments.Checked, **fields: Any) -> config.Clie
         only_evaluates=assignment.evaluates is not None,
         run_config=json.loads(assignment.run_config),
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,
+        data_revision=allowed.data_revision,
+        sends_error_text=allowed.sends_error_text,
         **fields,
     )
 

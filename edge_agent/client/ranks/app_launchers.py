@@ -11,6 +11,7 @@ import sys
 import tempfile
 from typing import TYPE_CHECKING, Any, Final
 
+from federation.apps import errors
 from federation.telemetry import logs
 
 if TYPE_CHECKING:
@@ -75,6 +76,6 @@ def _refuse_relaunches() -> None:
         _, command, _, variables = arguments
         program = getattr(sys.modules["__main__"].__spec__, "name", None)
         if "LOCAL_RANK" in (variables or ()) and list(command[1:3]) == ["-m", program]:
-            raise RuntimeError(RELAUNCH_REFUSAL)
+            raise errors.AppError(RELAUNCH_REFUSAL)
 
     sys.addaudithook(check_event)

@@ -14,7 +14,15 @@ from typing import Any, Final, cast
 
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client import app_generators, app_output, garbage, loading, saved_generators, worker
+from edge_agent.client import (
+    app_generators,
+    app_output,
+    error_texts,
+    garbage,
+    loading,
+    saved_generators,
+    worker,
+)
 from edge_agent.client.ranks import agreement, channel, stacks
 from federation.apps import breakpoints
 from federation.apps import errors as app_errors
@@ -101,7 +109,9 @@ class _Membership:
         @functools.wraps(join)
         def join_at_store(backend: Any = None, init_method: Any = None, *args: Any, **kwargs: Any) -> Any:
             if str(init_method).startswith("tcp://"):
-                raise ValueError("with spec.client.processes, call init_process_group without init_method")
+                raise app_errors.ShareableValueError(
+                    "with spec.client.processes, call init_process_group without init_method"
+                )
             os.environ.update(self._address)  # many apps set a fixed port, on which no store listens
             self.has_joined = True
             return join(backend, init_method, *args, **kwargs)
@@ -123,11 +133,13 @@ class _Rank:
         config, self._number, self._noise = setup.config, number, noise
         self._membership = _Membership()
         app = older_clients.adapted(loading.import_app(config, setup.reference, setup.run_config))
-        app_code = loading.locate_app_code(config)
+        app_code = self._app_code = loading.locate_app_code(config)
         context = host.make_context(
             *loading.compute_run_and_node_ids(config), config.node_config, setup.run_config
         )
-        self._worker = worker.Worker(app, context, app_code)
+        self._worker = worker.Worker(
+            error_texts.withhold_returned(app, app_code.substitute), context, app_code
+        )
         self._generators = app_generators.AppGenerators(app_code.has_module)
         self._has_answered = False
 
@@ -151,7 +163,9 @@ class _Rank:
             if self._number == 0:
                 parts.append(flower_messages.to_wire(answer.reply))
         except flower_messages.MessageNotRepresentable as problem:
-            return channel.Result(error=str(problem), error_code=host.ERROR_APP_RAISED), []
+            log.error("reply cannot be sent", detail=str(problem))
+            reason = f"{type(problem).__name__}: {self._app_code.describe(problem)}"
+            return channel.Result(error=reason, error_code=host.ERROR_APP_RAISED), []
         summary = agreement.summarize(answer.reply.content)
         if self._noise.protects:  # each rank adds its own noise to the weights
             summary = agreement.Summary(summary.metrics)

@@ -9,6 +9,7 @@ from typing import Final
 
 from federation.analytics.reader import notation
 from federation.apps import owner_settings
+from federation.apps.errors import ShareableValueError
 
 MINIMUM_PERSONS: Final = owner_settings.DEFAULT_MINIMUM_PERSONS
 """Unless the owner sets another number. The hub's check of the results always uses it."""
@@ -18,7 +19,7 @@ LOWER_LIMIT: Final = "ask its owner to lower spec.disclosure.minimumPersons"
 """The step that ends each refusal for too few persons."""
 
 
-class Withheld(ValueError):
+class Withheld(ShareableValueError):
     """The check lets no answer leave. The text quotes no cell, and ends with the next step."""
 
 

@@ -34,6 +34,14 @@ _HALF_A_DIGIT = 0.51
 """The most by which rounding changes a number, in units of its last digit, with room for a float's error."""
 
 
+class _NoKnownColumn(Unreadable):
+    """The file has none of the app's columns, so its supposed header may be a person's row."""
+
+    @property
+    def shared_text(self) -> str:
+        return f"{str(self).partition('; ')[0]}; ask the edge's owner for the names of its columns"
+
+
 class Misshapen(list[str]):
     """A row whose values do not fit the header. Its last cell has all that remain."""
 
@@ -70,7 +78,7 @@ def numbers(
                 value = math.nan if is_missing else _BOOLEANS.get(text.lower(), _OF_POSTGRESQL.get(text))
             if value is None or "%" in text:  # 12% is 12 at one edge and 0.12 at another
                 raise Unreadable(
-                    f"{how.place(line)}, column {column}: {text[:40]!r} is not a number such as 1234.5"
+                    f"{how.place(line)}, column {column}: the value is not a number such as 1234.5"
                 )
             row.append(value)
         yield how.place(line), row
@@ -178,7 +186,8 @@ def _positions(how: Layout, columns: Sequence[str]) -> list[int]:
         hint = f"its columns are {', '.join(how.header[:30])}"
         if any(notation.number(name) is not None for name in header):  # it may be a person's row
             hint = "want a line with the names of the columns above the data"
-        raise Unreadable(f"{how.title} has no column {', '.join(missing)}; {hint}")
+        error_type = _NoKnownColumn if len(missing) == len(columns) else Unreadable
+        raise error_type(f"{how.title} has no column {', '.join(missing)}; {hint}")
     for place, name in enumerate(header, start=1):
         if name not in names and (repeated := name.removesuffix(f" ({place})")) in names:
             raise Unreadable(f"{how.title} has two columns {repeated}; rename one")

@@ -20,6 +20,7 @@ from typing import Any, BinaryIO, Final, cast
 
 from federation.analytics.reader import codebooks as codebook_files
 from federation.analytics.reader import json_lines, notation, statistics_files
+from federation.apps.errors import ShareableValueError
 
 BLANKS: Final = " "
 SEPARATORS: Final = ",;\t|"
@@ -39,8 +40,8 @@ _COMPARED_ROWS: Final = 50
 """So many rows show whether a row has units, and whether columns are aligned by blanks."""
 
 
-class Unreadable(ValueError):
-    """A file is not a table. The text is a sentence with the next step."""
+class Unreadable(ShareableValueError):
+    """A file is not a table. The text is a sentence with the next step. It leaves, so it quotes no cell."""
 
 
 @dataclasses.dataclass(frozen=True)

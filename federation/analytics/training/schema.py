@@ -27,7 +27,7 @@ from federation.analytics import reading
 from federation.analytics import settings as table_settings
 from federation.analytics.reader import cells, dates_and_units, times
 from federation.analytics.training import tasks
-from federation.apps.errors import NoResult
+from federation.apps.errors import NoResult, ShareableValueError
 
 DAY_ZERO: Final = dt.datetime.fromisoformat("1970-01-01")
 
@@ -147,7 +147,7 @@ class Schema(pydantic.BaseModel):
         unit = self.units.get(name, "")
         value, cell_unit = dates_and_units.quantity(text) or (math.nan, unit)
         if unit and dates_and_units.unit_key(cell_unit) != dates_and_units.unit_key(unit):
-            raise ValueError(f"{name} has another unit than {unit}; convert it, or add it to ignore")
+            raise ShareableValueError(f"{name} has another unit than {unit}; convert it, or add it to ignore")
         return value if unit else math.nan
 
     def targets(self, table: reading.Table) -> npt.NDArray[Any]:
@@ -155,10 +155,12 @@ class Schema(pydantic.BaseModel):
         if self.target is not None:
             targets = (self.numbers_in(table, self.label) - self.target[0]) / self.target[1]
             if np.isnan(targets).any():
-                raise ValueError(f"{self.label} has text, and a regression needs numbers; correct it")
+                raise ShareableValueError(
+                    f"{self.label} has text, and a regression needs numbers; correct it"
+                )
             return targets
         if ((places := table[self.label].indices_in(self.classes)) < 0).any():
-            raise ValueError(
+            raise ShareableValueError(
                 f"{self.label} has other classes than {', '.join(self.classes)}, perhaps too rare to be "
                 "named; map them with values in training.yaml"
             )

@@ -27,6 +27,7 @@ import numpy.typing as npt
 from federation.analytics import reading
 from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.reader import cells
+from federation.apps.errors import ShareableValueError
 
 Hashes = npt.NDArray[np.uint64]
 
@@ -91,7 +92,7 @@ def draw(table: reading.Table, names: Iterable[str], person: str, seed: object) 
     if not person:
         return Lottery(keys, keys)
     if person not in table.columns:
-        raise ValueError(f"no table has the column {person}; correct person in training.yaml")
+        raise ShareableValueError(f"no table has the column {person}; correct person in training.yaml")
     return Lottery(keys, np.where(table[person].is_gap, keys, _mixed(_hashes(table[person]))))
 
 

@@ -83,6 +83,7 @@ class DirectBackend(PooledBackend):
             queue=None,
             setup={},
             allows_output=False,
+            is_simulated=False,
         )
         if restrictions != decision.Allowed(allowed.rule) or offer.protection is not None:
             raise interface.WorkloadImpossible(

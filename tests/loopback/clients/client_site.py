@@ -118,6 +118,7 @@ class Site:
             training_namespace=exchange.NAMESPACE,
             training_name=exchange.NAME,
             training_uid="u",
+            sends_error_text=True,
             aggregator_address=self.edge.address,
             aggregator_server_name=local_certificates.SERVER_NAME,
             credential_directory=self.edge.pass_.path,

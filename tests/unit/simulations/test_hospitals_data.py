@@ -106,10 +106,10 @@ def test_a_file_is_read_however_it_was_saved(
 @pytest.mark.parametrize(
     ("change", "want"),
     [
-        (("32,1,1,95", "32,1,1,high"), "line 2, column trestbps: 'high' is not a number"),
+        (("32,1,1,95", "32,1,1,high"), "line 2, column trestbps: the value is not a number"),
         (("32,1,1,95", "32,1,9,95"), "line 2, column cp: 9 is no value that it can have"),
         (("32,1,1,95", ",1,1,95"), "line 2, column age: there is no value"),
-        (("32,1,1,95", "32,1,1,9_5"), "line 2, column trestbps: '9_5' is not a number"),
+        (("32,1,1,95", "32,1,1,9_5"), "line 2, column trestbps: the value is not a number"),
         (("32,1,1,95", "32,1,95"), "line 2: 13 values for 14 columns"),
         (("chol", "cholesterol"), "has no column chol; its columns are age, sex, cp, trestbps, cholesterol"),
     ],

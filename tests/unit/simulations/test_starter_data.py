@@ -50,7 +50,9 @@ def test_a_file_means_the_same_however_it_was_saved(
 @pytest.mark.parametrize("value", ["n/a", "", "1.23.4", "12%", "2 49"])
 def test_a_wrong_value_is_named_with_its_place(model: types.ModuleType, value: str, tmp_path: Path) -> None:
     (tmp_path / "sales.csv").write_text(ROWS.replace("249.5", value))
-    with pytest.raises(ValueError, match=r"sales.csv, line 2, column price: '.*' is not a number such as"):
+    with pytest.raises(
+        ValueError, match=r"sales.csv, line 2, column price: the value is not a number such as"
+    ):
         model.load(tmp_path / "sales.csv")
 
 

@@ -2,7 +2,6 @@
 
 import itertools
 import json
-from http import HTTPStatus
 from pathlib import Path
 
 import hypothesis
@@ -12,7 +11,7 @@ from hypothesis import strategies as st
 from hypothesis.extra import numpy as arrays
 
 from federation.analytics import histograms, reading
-from federation.analytics.disclosure import errors, headers, images, outputs, studies, training
+from federation.analytics.disclosure import headers, images, outputs, studies, training
 from federation.analytics.disclosure.limits import Limits, Withheld
 from federation.analytics.disclosure.persons import Persons, find_pairs
 from federation.analytics.settings import Settings
@@ -311,29 +310,6 @@ def test_the_images_of_a_rare_class_are_kept_without_its_name() -> None:
     classes, folders = ["cat"] * 16 + ["lynx"] * 3, [*map(str, range(19))]
     assert images.choose(classes, folders, np.ones(19, bool), Limits(), keeps_rare_classes=True).all()
     assert images.list_rare_classes(classes, folders, Limits()) == {"lynx"}
-
-
-@pytest.mark.parametrize(
-    "fail",
-    [
-        lambda: float("Meier"),
-        lambda: {}["Meier"],
-        lambda: {}[8750],
-        lambda: Path("/none/Meier.csv").read_text(),
-        lambda: HTTPStatus(8750.5),
-    ],
-)
-def test_an_error_loses_its_values_and_its_cause(fail) -> None:
-    def app(*_) -> None:
-        try:
-            int("Meier")
-        except ValueError:
-            fail()
-
-    with pytest.raises(ValueError, match="Error: ") as caught:
-        errors.redact(None, None, app)
-    assert not any(secret in str(caught.value) for secret in ("Meier", "8750"))
-    assert caught.value.__context__ is None
 
 
 @pytest.mark.parametrize(("header", "persons"), [("patient_id", 9), ("Surname", 4), ("betreute", 25)])
