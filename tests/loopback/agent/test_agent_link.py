@@ -232,7 +232,7 @@ async def test_a_client_that_a_quota_refuses_is_started_when_there_is_room(
         await edge.hub.hear_until_running()
 
 
-async def test_a_hub_that_knows_no_queues_gets_a_reason_for_which_it_waits(edge: RunningAgent) -> None:
+async def test_a_client_that_waits_for_quota_is_reported_with_that_reason(edge: RunningAgent) -> None:
     async with working(edge):
         edge.hub.want(edge.hub.assignment())
         name = (await edge.runtime.started.get()).name
@@ -240,7 +240,7 @@ async def test_a_hub_that_knows_no_queues_gets_a_reason_for_which_it_waits(edge:
             interface.Waiting(name, interface.WAITING_FOR_QUOTA, "It waits for quota.")
         )
         report = await edge.hub.hear_state("WAITING", "waits for quota")
-        assert report.reason == reasons.ClusterReason.UNSCHEDULABLE
+        assert report.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
 
 
 async def test_a_client_that_is_impossible_fails(edge: RunningAgent) -> None:

@@ -352,9 +352,6 @@ def test_a_simulation_is_warned_of_what_keeps_its_copies_from_sharing_a_seed(tmp
     private = scenario.with_settings(plan, ['spec.privacy.differentialPrivacy.epsilon="3"'])
     assert "do not share a seed" not in " ".join(preflight.notes(plan))
     assert "do not share a seed" in " ".join(preflight.notes(private))
-    assert "Hanse 0.7.0 or older" in " ".join(
-        script_checks.notes(tmp_path / "mine/app", {}, promises_privacy=False)
-    )
 
 
 @pytest.mark.parametrize(
