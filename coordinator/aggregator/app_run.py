@@ -28,8 +28,8 @@ from coordinator.aggregator.resume import replay_guess, restart_notes, snapshots
 from coordinator.aggregator.serverapp import first_model, grid, loading, observer, total_rounds
 from coordinator.aggregator.sizing import checks
 from federation.api import reasons, training
-from federation.apps import app_clock, tracebacks
 from federation.apps import errors as app_errors
+from federation.apps import tracebacks
 from federation.flower import (
     compatibility,
     host,
@@ -95,11 +95,7 @@ class AppRun:
             return Result(final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, refusal))
         for fallback in self._flower.list_fallbacks():
             log.warning("flower check failed", detail=fallback)
-        with (
-            self._past.noise.randomness.installed(),
-            self._past.seeds.installed(),
-            app_clock.installed(self._past.readings, self._app_code.has_file),
-        ):
+        with self._past.noise.randomness.installed(), self._past.seeds.installed():
             try:
                 app = self._loader.load()
                 parent = self._open_first_model()
@@ -163,9 +159,7 @@ class AppRun:
             aggregation.call(app.server_app, context)
             failpoints.reach("aggregator.app-ended")
             self.observer.app_returned()
-            # An app that measures from a recorded time may stop within the rounds that it has finished.
-            may_stop_early = self.observer.ended_early or self._past.readings is None
-            self._past.history.finish(may_stop_early=may_stop_early)
+            self._past.history.finish()
             self._driver.finish()
         except mailbox.TrainingOverError as over:
             return ending.describe_early_end(over.reason, over.message, over.remedy)

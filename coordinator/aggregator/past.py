@@ -12,7 +12,6 @@ from coordinator.aggregator.resume import call_history, noise_secret, recorded_s
 from coordinator.aggregator.serverapp import total_rounds
 from coordinator.aggregator.sizing import monitor
 from federation.api import training
-from federation.apps import app_clock
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -26,8 +25,6 @@ class Past:
     history: call_history.History
     noise: noise_secret.NoiseSecret
     seeds: recorded_seeds.RecordedSeeds
-    readings: app_clock.Readings | None
-    """None unless 0.9.0 began this training, and recorded the clock for it."""
     sizes: monitor.SizeMonitor
     total: total_rounds.Total | None
     """The number of rounds in spec.strategy; None without that field."""
@@ -57,19 +54,9 @@ def recover(
         total=None if spec.strategy is None else total_rounds.Total(spec.strategy.rounds, journal, progress),
         noise=noise_secret.NoiseSecret(journal, history, is_promised=is_promised),
         seeds=recorded_seeds.RecordedSeeds(journal, history.notes, lambda: history.has_begun_rounds),
-        readings=_load_readings(journal),
         plain_ids=_read_plain_ids(journal, history) if spec.masks_updates else 0,
         sizes=monitor.SizeMonitor(spec, journal, progress, config.scratch_bytes),
     )
-
-
-def _load_readings(journal: database.Journal) -> app_clock.Readings | None:
-    recorded = {
-        name.removeprefix(schema.READING): value
-        for name, value in journal.facts.items()
-        if name.startswith(schema.READING) and not name.startswith(schema.SEED)
-    }
-    return app_clock.Readings(recorded) if recorded else None
 
 
 def _read_plain_ids(journal: database.Journal, history: call_history.History) -> int:

@@ -60,14 +60,14 @@ class AppCode:
     def has_module(self, name: str) -> bool:
         """Whether an imported module is the app's own."""
         if self.directory is None:
-            return self.has_file(name, "")
+            return self._has_file(name, "")
         try:  # `getattr` would make a library's lazy module import itself
             file = object.__getattribute__(sys.modules[name], "__dict__").get("__file__")
         except (AttributeError, KeyError):
             return False
-        return isinstance(file, str) and self.has_file(name, file)
+        return isinstance(file, str) and self._has_file(name, file)
 
-    def has_file(self, name: str, file: str) -> bool:
+    def _has_file(self, name: str, file: str) -> bool:
         """Whether the module with this name and file is the app's own."""
         if self.directory is None:
             package = self.reference.partition(":")[0].partition(".")[0]

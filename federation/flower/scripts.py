@@ -30,7 +30,7 @@ from flwr.server import History
 from flwr.server.compat import start_grid
 from flwr.serverapp import Grid, ServerApp
 
-from federation.apps import app_clock, errors, hidden_code
+from federation.apps import errors, hidden_code
 from federation.apps import scripts as app_scripts
 
 START_FUNCTIONS: Final = {
@@ -107,7 +107,7 @@ class _Script(greenlet.greenlet):  # type: ignore[misc]  # it has no types
                 main.__package__ = module_name.rpartition(".")[0]
                 if main.__package__:
                     importlib.import_module(main.__package__)
-            exec(app_clock.compile_module(file.read_bytes(), str(file), name), vars(main))  # noqa: S102
+            exec(compile(file.read_bytes(), file, "exec", dont_inherit=True), vars(main))  # noqa: S102
         except SystemExit as exit_call:
             if exit_call.code:
                 raise

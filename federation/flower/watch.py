@@ -32,7 +32,6 @@ from flwr.server.strategy import Strategy as LegacyStrategy
 from flwr.serverapp.strategy import Result, Strategy
 
 from federation.api import gate_terms
-from federation.apps import app_clock
 from federation.flower import checkpoints, kept_rounds, method_calls
 from federation.wire import npy
 
@@ -389,11 +388,9 @@ class Watch:
             holder["evaluate_fn"] = self._evaluating(holder["evaluate_fn"])
         try:
             if self._keeper is not None and kept_rounds.is_flowers(call.method):
-                with app_clock.real_time():
-                    result = kept_rounds.start(call.method, bound, self._keeper, app_evaluation)
+                result = kept_rounds.start(call.method, bound, self._keeper, app_evaluation)
             elif self._keeper is not None and checkpoints.are_taken(call.method, bound):
-                with app_clock.real_time():
-                    result = checkpoints.start(call.method, bound, self._keeper, app_evaluation)
+                result = checkpoints.start(call.method, bound, self._keeper, app_evaluation)
             else:
                 result = call.method(*bound.args, **bound.kwargs)
         except kept_rounds.RoundsOver:

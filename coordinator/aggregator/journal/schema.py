@@ -46,8 +46,8 @@ CLIENT = "client-"
 """The beginning of the name of a client's fact, before its node id. See `client_ledger`."""
 
 READING = "reading-"
-"""The beginning of the name of a time or a UUID that a ServerApp read on 0.9.0. See `app_clock`.
-No command shows these facts, because an app may seed its noise with one.
+"""The beginning of the names of facts that no command shows, because an app may seed its noise with one.
+Journals of 0.9.0 also have the times and UUIDs that their ServerApp read, which are kept but not used.
 """
 
 SEED = f"{READING}seed:"

@@ -272,10 +272,10 @@ class History:
             self._pattern.note_fetched(outcomes)
         return [], [reply.message for reply in fetched]
 
-    def finish(self, *, may_stop_early: bool = True) -> None:
+    def finish(self) -> None:
         """The app has returned, maybe without any call that is not in the journal."""
         with self._lock:
-            if self.in_phases or not may_stop_early:
+            if self.in_phases:
                 self._ask_replay(self._replay.finish)
             self._go_live()
         self._admit()

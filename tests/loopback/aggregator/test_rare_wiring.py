@@ -111,33 +111,27 @@ def record_start_time(training: Training, nanoseconds: int) -> None:
         journal.ensure_fact(f"{schema.READING}time_ns@job:2:10#1", lambda: str(nanoseconds))
 
 
-def test_an_app_reads_the_time_that_its_journal_has_recorded(training: Training) -> None:
-    training.pack(APP + "train(grid, 1); print(f'started at {started}.', flush=True)")
+def test_an_app_has_the_real_clock_although_its_journal_has_a_reading(training: Training) -> None:
+    training.pack(APP + "train(grid, 1); print(f'is recent: {started > 10**18}.', flush=True)")
     record_start_time(training, 42)
     training.complete("zurich", "geneva")
-    assert "started at 42." in training.read_log()
+    assert "is recent: True." in training.read_log()
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("has_recorded_time", [False, True])
-def test_a_return_within_a_replay_diverges_only_with_a_recorded_time(
-    training: Training, has_recorded_time: bool
-) -> None:
+def test_a_return_within_a_replay_does_not_diverge(training: Training) -> None:
     training.pack(APP + "for _ in range(int(os.environ['STARTS'])): train(grid, 1)")
     plan = deaths.Plan(training.directory, {"aggregator.app-ended": 1}, "")
     training.environment |= plan.environment | {"STARTS": "2"}
     training.start()
     training.connect("zurich", "geneva")
     assert training.process.wait() == -signal.SIGKILL, training.read_log()
-    if has_recorded_time:
-        record_start_time(training, 42)
 
     training.environment["STARTS"] = "1"
     training.start()
     finished = training.wait()
 
-    has_diverged = not finished.succeeded or bool(training.hub.reports[-1].diverged)
-    assert has_diverged is has_recorded_time, finished
+    assert finished.succeeded and not training.hub.reports[-1].diverged, finished
 
 
 def run_masked(training: Training, main: str) -> pb.TrainingFinished:
