@@ -438,7 +438,9 @@ async def probe_hub(address: str, path: pathlib.Path) -> str:
     if not presented_pins:
         return ""
     if trusted_pins.intersection(presented_pins):
-        return await name_filters.explain(address, identities.CoordinatorIdentity(domain).server_name)
+        # The hub answers under its host name, so a firewall may have begun to filter other names.
+        await name_filters.probe_now(address, identities.CoordinatorIdentity(domain).server_name)
+        return ""
     return (
         f"the hub at {address} has another CA, {presented_pins[0]}. Ask its administrator for the CA's "
         "hash, and confirm that with `hanse join --ca-hash HASH --apply`. If the hub was installed again, "

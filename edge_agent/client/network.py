@@ -57,14 +57,14 @@ def wait_until_restricted(
     """Block until no address in `closed` can be reached.
 
     closed: HOST:PORT each. If it is empty, nothing is checked.
-    destination: the gate's address. An older agent gives the aggregator's, as a gRPC target.
+    destination: the gate's address; empty if there is none.
 
     Raises: NotRestricted after PATIENCE_SECONDS.
     """
     if not closed:
         return
-    aggregator, deadline = _tried(destination), now() + AGGREGATOR_SECONDS
-    while aggregator and not _open_among(aggregator, connect_seconds) and now() < deadline:
+    deadline = now() + AGGREGATOR_SECONDS
+    while destination and not _open_among([destination], connect_seconds) and now() < deadline:
         sleep(RETRY_SECONDS)
     began = now()
     while opened := _open_among(closed, connect_seconds):
@@ -79,12 +79,6 @@ def wait_until_restricted(
         log.warning("network is not restricted yet", address=address, seconds=round(waited, 3))
         sleep(RETRY_SECONDS)
     log.info("network is restricted", addresses=len(closed), seconds=round(now() - began, 3))
-
-
-def _tried(destination: str) -> tuple[str, ...]:
-    """Return the HOST:PORT in a gRPC target such as a.b:1, ipv4:1.2.3.4:5,6.7.8.9:5 or ipv6:[::1]:5."""
-    scheme, _, targets = destination.partition(":")
-    return tuple(targets.split(",")) if scheme in ("ipv4", "ipv6") else (destination,) if destination else ()
 
 
 def _open_among(targets: Sequence[str], connect_seconds: float) -> set[str]:

@@ -520,7 +520,7 @@ class Abstention(Documented):
         "The edge's baseline gives no value for the metric, or the version is a trial and the owner does not "
         "allow its app or the dataset is private.",
     )
-    OLDER_AGENT = "OlderAgent", "The version is a trial, which an agent of 0.9.0 or earlier cannot compare."
+    OLDER_AGENT = "OlderAgent", "Only in stored ballots: the agent was too old to compare a trial."
     NOT_SUPPORTED = "NotSupported", "The edge's agent cannot serve models."
     OFFLINE = "Offline", "The edge has been disconnected for ten minutes. It votes when it returns."
     OVERDUE = (

@@ -106,10 +106,7 @@ async def remove(api: stores.Store, namespace: str, name: str, kinds: Iterable[s
 async def _find_if_readable(api: stores.Store, key: stores.Key) -> client.Object | None:
     if key.kind == "Secret":  # a hub may not read Secrets, and the name has a hash
         return None
-    try:
-        return await stores.find(api, *key)
-    except errors.Forbidden:  # an edge's role of 0.7.0 cannot read all kinds
-        return None
+    return await stores.find(api, *key)
 
 
 async def delete(api: stores.Store, keys: Iterable[stores.Key]) -> None:

@@ -47,8 +47,6 @@ class Way(enum.Enum):
 
     DIRECT = enum.auto()
     WRAPPED = enum.auto()
-    FILTERED = enum.auto()
-    """Only the host name passes, and the hub is too old for the outer connection."""
     UNKNOWN = enum.auto()
     """No hub answers."""
 
@@ -100,23 +98,12 @@ def explain_pacing_failure(address: str, throttle: throttling.Throttle) -> str:
     return ""
 
 
-async def explain(address: str, server_name: str) -> str:
-    """Probe now. Return why no connection can pass a filter, with the next step; empty if that is not so.
-
-    Raises: proxies.ProxyUnusable.
-    """
-    if not _may_be_filtered(address):
-        return ""
-    hub = _hub_at(address)
-    hub.proxy = proxies.choose(address, os.environ)
-    if await asyncio.to_thread(hub.probe, server_name) is not Way.FILTERED:
-        return ""
-    domain = server_name.partition(".")[2]
-    return (
-        f"a firewall, Route or Ingress on the way to {address} refuses the TLS server name {server_name}, "
-        "and this hub is too old to work with its host name alone; ask its administrator to upgrade it, or "
-        f"let all names below {domain} pass to {address}"
-    )
+async def probe_now(address: str, server_name: str) -> None:
+    """Find the way again without waiting for the next probe. Raises: proxies.ProxyUnusable."""
+    if _may_be_filtered(address):
+        hub = _hub_at(address)
+        hub.proxy = proxies.choose(address, os.environ)
+        await asyncio.to_thread(hub.probe, server_name)
 
 
 def _may_be_filtered(address: str) -> bool:
@@ -188,11 +175,11 @@ class _Hub:
         context = outer_tls.unverified_context(addresses.OUTER_TLS_PROTOCOL, "h2")
         try:
             with self._connect() as tcp, context.wrap_socket(tcp, server_hostname=self._host) as outer:
-                protocol, certificate = outer.selected_alpn_protocol(), outer.getpeercert(binary_form=True)
+                protocol = outer.selected_alpn_protocol()
         except (OSError, ValueError):
             return Way.UNKNOWN
         if protocol != addresses.OUTER_TLS_PROTOCOL:
-            return Way.FILTERED if _is_of_a_federation(certificate) else Way.UNKNOWN
+            return Way.UNKNOWN
         return Way.WRAPPED if _reaches_hub(self._connect_to_relay, server_name) else Way.UNKNOWN
 
     @functools.cached_property

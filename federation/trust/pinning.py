@@ -75,8 +75,7 @@ async def dial(address: str, pin: str, *other_pins: str, trust_domain: str | Non
         )
     server_name = identities.CoordinatorIdentity(domain).enrollment_server_name
     authority_pem = certificates.to_pem(authority)
-    if cause := await name_filters.explain(address, server_name):
-        raise HubUnreachable(cause)
+    await name_filters.probe_now(address, server_name)
     target = await name_filters.find_relay(address, server_name, throttle=throttling.UNLIMITED) or address
     channel = credentials.channel_to_authority(target, server_name, authority_pem)
     return PinnedHub(channel, authority_pem, domain)

@@ -146,8 +146,6 @@ class Edge:
         """
         with calls.session(self._cluster) as session:
             open_reviews = self._reviews(session, training, request)
-            if open_reviews[0].request is None:
-                session.note(open_reviews[0].gaps[0])
             access.run(
                 session,
                 self._namespace,

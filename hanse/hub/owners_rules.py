@@ -68,8 +68,6 @@ def _why_unable(edge_cluster: cluster.ClusterView, training: packing.Candidate) 
     processor, lock = edge_cluster.status.processor, training.lock
     if lock is None or not lock.blobs:
         return ""
-    if not processor:
-        return "the agent or the hub is too old to deliver packages and files; ask for an upgrade"
     python = edge_cluster.status.python or lock.python
     if lock.packages and not contents.runs_on(lock, contents.Target.of_image(processor, python)):
         if python not in lock.pythons:

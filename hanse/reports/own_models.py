@@ -86,7 +86,7 @@ def measured(
     absent: the reasons of clusters that took no part. examples: on how many it must have trained, if known.
     """
     if trainer and local_run.examples.keys() - {trainer}:
-        problem = "Its aggregator is too old for spec.clusters.trainOnly. Name a newer spec.server.image."
+        problem = "Other clusters have trained this model too, so it is no local-only baseline."
         return model_matrix.EvaluatedModel(problem=problem)
     if not local_run.examples and run.examples:
         return model_matrix.EvaluatedModel(problem="No update of this cluster has arrived.")

@@ -87,9 +87,8 @@ def described(resource: Mapping[str, Any], metrics: Measured | None, note: str) 
 
 
 def _read_version(status: Mapping[str, Any]) -> str | None:
-    """Return the version that answers at the hub, or else at the edges. Older hubs have only `model`."""
-    of_older_hub = (status.get("model") or {}).get("version") if status.get("replicas") else None
-    return status.get("hubVersion") or of_older_hub or status.get("versions")
+    """Return the version that answers at the hub, or else at the edges."""
+    return status.get("hubVersion") or status.get("versions")
 
 
 def _numbers(metrics: Measured) -> dict[str, Any]:

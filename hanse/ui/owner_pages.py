@@ -187,7 +187,7 @@ class Pages:
     async def _reviewed_app(self, request: web.Request) -> app_reviews.App:
         opened, request_id = self._find(request), request.query.get("request", "")
         review = opened.review
-        if review is None or review.request is None or review.request.terms.id != request_id:
+        if review is None or review.request.terms.id != request_id:
             opened.review = review = (await _reviews(opened.edge, request_id))[0]
         if review.app is None:
             raise Refused(review.gaps[0])

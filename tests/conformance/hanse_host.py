@@ -23,6 +23,7 @@ from federation.flower import node_ids
 from federation.runtime import interface, processes
 from federation.trust import identity as identities
 from tests.fakes import certificates, hub, waiting
+from tests.fakes.hub import render
 from tests.process import deaths
 
 NAMESPACE, NAME = "conformance", "case"
@@ -89,7 +90,7 @@ async def run(
             finished = await the_hub.finished
         if not finished.succeeded:
             raise RuntimeError(
-                f"{finished.reason}: {finished.message}\n" + "\n".join(finished.log_tail) + _logs(work)
+                f"{finished.reason}: {render(finished)}\n" + "\n".join(finished.log_tail) + _logs(work)
             )
     finally:
         if disturbing is not None:

@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
 from typing import Any
 
+from coordinator.aggregator import hub_messages
 from federation.models import round_history
 from federation.trust import authorisation, credentials, interceptors
 from federation.trust import identity as identities
@@ -147,3 +148,8 @@ def credentials_of(
     authority: certificates.Authority, identity: identities.Identity, path: Path
 ) -> credentials.CredentialDirectory:
     return authority.issue(identity).directory(path)
+
+
+def render(finished: pb.TrainingFinished) -> str:
+    """Return the cause, the remedy and the notices of a reported end as one message."""
+    return hub_messages.finished_from_wire(finished).render()

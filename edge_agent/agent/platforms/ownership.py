@@ -25,7 +25,9 @@ a client could connect to any address during its grace period.
 async def claim_workloads(
     api: client.Client, namespace: str, runtimes: Sequence[str]
 ) -> client.Object | None:
-    """Return the owner reference for new workloads, and give it to those of an earlier version of the agent.
+    """Return the owner reference for new workloads, and give it to those that have none.
+
+    A Job loses its owner if the Deployment is deleted with `--cascade=orphan` and created again.
 
     runtimes: the values of the label hanse.dev/runtime on the agent's Jobs.
 

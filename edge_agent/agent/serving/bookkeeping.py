@@ -6,7 +6,7 @@ import dataclasses
 import json
 from collections.abc import Mapping, Sequence
 
-from edge_agent.agent.serving import choice, claim_layout
+from edge_agent.agent.serving import choice
 from federation.api import kept_models
 from federation.wire import assignments, served_models
 
@@ -78,8 +78,6 @@ def note_evaluation(
     if is_personal and kept_models.HAS_STATE not in measured:
         image = assignment.image if version is None else version.image
         return dataclasses.replace(record, outdated={**record.outdated, name: image})
-    # An agent of 0.9.0 may have started the client, with the whole claim mounted.
-    had_workspace = claim_layout.name_workspace(name) in record.directories
     evaluation = choice.Evaluation(
         metric=measured["metric"],
         value=measured["value"],
@@ -89,21 +87,18 @@ def note_evaluation(
         sha256="" if version is None else version.sha256,
         client_image=assignment.image,
         image=assignment.image if version is None else version.image,
-        has_workspace=record.stored[name].has_workspace if is_stored(record, name) else had_workspace,
+        has_workspace=not is_stored(record, name) or record.stored[name].has_workspace,
         reads_stored=kept_models.READS_STORED in measured,
         state_dataset=assignment.dataset if is_personal else "",
         has_changed_state=kept_models.CHANGED_STATE in measured,
     )
-    # A client of an older image evaluates the baseline with any code.
+    # The client's report is not trusted to say with which code it has evaluated the baseline.
     if measured["beside"] == baseline and has_baselines_code(record, assignment):
         evaluation = dataclasses.replace(evaluation, beside=baseline, beside_value=measured["beside_value"])
     elif name != baseline:
         evaluation = dataclasses.replace(evaluation, awaits=baseline)
 
-    # A client with the whole claim has deleted the models that it does not list.
-    stored = {
-        other: earlier for other, earlier in record.stored.items() if had_workspace or other in stored_names
-    }
+    stored = dict(record.stored)
     for other, earlier in stored.items():
         if earlier.awaits == name and earlier.metric == evaluation.metric:
             stored[other] = dataclasses.replace(

@@ -178,7 +178,7 @@ def choose(record: Record, *, allows_baseline: bool) -> Choice:
         return _wait_for(record, offered)
     if newer.beside == baseline:
         return _compare(record, newer.value, newer.beside_value)
-    if allows_baseline and record.wanted.versions:  # a hub of 0.8.0 evaluates only the wanted model
+    if allows_baseline and record.wanted.versions:  # the hub evaluates only versions that it has recorded
         return _wait_for(record, baseline)
     # The baseline's code cannot run again, so its last evaluation counts.
     return _compare(record, newer.value, older.value if older.metric == rule.metric else "nan")

@@ -175,7 +175,7 @@ def _to_margins(confusion: Integers) -> Integers:
 
 
 def _read_margins(record: Mapping[str, Any], cell_names: Sequence[str]) -> Integers | None:
-    """Return the lists of `_BY_CLASS`; None if the owner withholds a count. An older edge sends all cells."""
+    """Return the lists of `_BY_CLASS`; None if the owner withholds a count. Few classes come as cells."""
     size = math.isqrt(len(cell_names))
     if size > MATRIX_CLASSES and all(np.shape(record.get(name, ())) == (size,) for name in _BY_CLASS):
         return np.array([[round(count) for count in record[name]] for name in _BY_CLASS])

@@ -59,10 +59,9 @@ def infer(by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
         inferred.remarks[name] = _add_column(inferred, name, parts, settings)
     ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
     inferred.warnings += map(about_repeated_id, sorted(ids))
-    if all(summary.matched is not None for summary in by_edge.values()):
-        inferred.warnings += settings.warn_of_unmatched(
-            {place for summary in by_edge.values() for place in summary.matched or ()}
-        )
+    inferred.warnings += settings.warn_of_unmatched(
+        {place for summary in by_edge.values() for place in summary.matched}
+    )
     if not inferred.schema.inputs:
         reasons = "; ".join(
             f"{name}: {', '.join(texts)}" for name, texts in list(inferred.remarks.items())[:5]
@@ -78,8 +77,7 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
     if len(classes) == len(by_edge):
         counts = Counter[str]()
         for edge_classes in classes.values():
-            # An edge of 0.4.0 sends 0 for a rare class.
-            counts.update({name: rows or 1 for name, rows in edge_classes.items()})
+            counts.update(edge_classes)
         rows = summaries.spellings(counts + Counter({name: 1 for name in settings.classes}))
         if 2 <= len(rows) <= tasks.MAXIMUM_CLASSES:
             warnings = schema_drift.about_classes(label, classes, list(rows), settings.classes, withholding)
@@ -113,9 +111,7 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
     if name == settings.time:
         return _add_time_column(schema, name, parts)
     if name not in (*settings.categories, *settings.numbers):
-        # An edge of 0.6.0 describes such a column like any other.
-        described = [part for part in parts.values() if part.has_values or part.personal]
-        if kind := max((summaries.find_personal(name, part) for part in described), default=""):
+        if kind := max((part.personal for part in parts.values()), default=""):
             inferred.warnings.append(_about_personal(name, kind))
             return [personal_columns.describe(kind)]
         if is_id(name, parts.values()):
@@ -188,7 +184,7 @@ def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:
     parts = [part for part in all_parts if part.has_values]
     if not parts or not all(part.values for part in parts) or sum(part.values for part in parts) < _LEAST_IDS:
         return False
-    if notation.is_concept_id(name) and not any(part.numbers for part in parts):  # 0.8.0 sends numbers
+    if notation.is_concept_id(name):
         return False
     if columns.may_be_id(name) or any(part.is_coded and part.categories for part in parts):
         return True

@@ -188,19 +188,19 @@ def _text(open_reviews: Sequence[approvals.Review]) -> str:
 
 def _lines(review: approvals.Review) -> Iterator[str]:
     yield f"{review.training} is waiting for approval in EdgePolicy {review.policy}"
-    if (request := review.request) is not None:
-        answer = review.answer()
-        yield from _section("In short", answer.summary)
-        yield from _section("In detail", answer.details)
-        yield from _section("Differences from the template", _as_code(review.template_difference()))
-        yield "Requested training:"
-        facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}
-        facts |= {part.label: value or f"({part.if_empty})" for part, value in review.parts()}
-        if request.terms.creator:
-            facts["Creator"] += " (unverified)"
-        yield from (f"  {label + ':':<12}{value}" for label, value in facts.items())
-        yield from _section("Signatures and reviews", request.signatures or ["none that your keys confirm"])
-        yield from _section("What can leave, in figures", request.leaves)
+    request = review.request
+    answer = review.answer()
+    yield from _section("In short", answer.summary)
+    yield from _section("In detail", answer.details)
+    yield from _section("Differences from the template", _as_code(review.template_difference()))
+    yield "Requested training:"
+    facts = {"Request": request.terms.id, "Use": request.terms.use, "Rule": request.rule}
+    facts |= {part.label: value or f"({part.if_empty})" for part, value in review.parts()}
+    if request.terms.creator:
+        facts["Creator"] += " (unverified)"
+    yield from (f"  {label + ':':<12}{value}" for label, value in facts.items())
+    yield from _section("Signatures and reviews", request.signatures or ["none that your keys confirm"])
+    yield from _section("What can leave, in figures", request.leaves)
     if (app := review.app) is not None:
         sizes = [f"{path} ({sentences.size(len(content))})" for path, content in app.files.items()]
         if review.has_known_code:

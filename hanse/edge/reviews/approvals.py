@@ -30,7 +30,7 @@ MAXIMUM_VALID_SECONDS = 3650 * 86_400
 _HIDDEN_SETTINGS = (
     "the run config is too long to show, so it can hide settings. A review shows "
     f"{approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS:,} characters, for {approvals.MOST_WHOLE_RUN_CONFIGS} "
-    "long requests at a time, if the edge has this version. Ask for a shorter one, or decide on others first"
+    "long requests at a time. Ask for a shorter one, or decide on others first"
 )
 _LACKS_KEYS = (
     "It can start only after you have stored the keys of the other edges' gates with `hanse gate trust`."
@@ -43,7 +43,6 @@ _Verdicts = Sequence[approvals.Verdict]
 class Review:
     """What a training asks for. All texts except `policy` can come from the hub.
 
-    request: None if the agent is of 0.2.0, which reports only the name.
     app: None if the edge does not have the app's code; `gaps` then says why.
     last_approved: the latest approval under this name, even if it has expired.
     approved_app, difference: that approval's app, and a unified diff from it; None if an app is missing.
@@ -55,7 +54,7 @@ class Review:
 
     training: str
     policy: str
-    request: approvals.ApprovalRequest | None = None
+    request: approvals.ApprovalRequest
     app: app_reviews.App | None = None
     last_approved: approvals.Verdict | None = None
     approved_app: app_reviews.App | None = None
@@ -67,12 +66,10 @@ class Review:
 
     @property
     def hides_settings(self) -> bool:
-        return self.request is not None and approvals.is_cut(self.request.shown_terms.run_config)
+        return approvals.is_cut(self.request.shown_terms.run_config)
 
     def answer(self) -> template_promises.Answer:
         """Return the plain sentences with which a review begins."""
-        if self.request is None:
-            return template_promises.Answer([])
         summary = [f"Warning: {_HIDDEN_SETTINGS}."] if self.hides_settings else []
         summary += self.request.warnings or ()
         of_template = template_promises.Answer([])
@@ -105,11 +102,11 @@ class Review:
 
     def parts(self) -> list[tuple[behaviour.Part, str]]:
         """Return what an approval would cover."""
-        return [] if self.request is None else behaviour.list_shown_parts(self.request.shown_terms)
+        return behaviour.list_shown_parts(self.request.shown_terms)
 
     def changed_terms(self) -> dict[str, tuple[Any, Any]]:
         """Return the approved and the asked value of each term that has changed, by its name in JSON."""
-        if self.request is None or self.last_approved is None:
+        if self.last_approved is None:
             return {}
         before, after = self.last_approved.terms.manifest(), self.request.terms.manifest()
         values = {name: (before.get(name, ""), after.get(name, "")) for name in after | before}
@@ -117,9 +114,8 @@ class Review:
 
     def document(self) -> dict[str, Any]:
         document: dict[str, Any] = {"training": self.training, "policy": self.policy}
-        if self.request is not None:
-            document |= {"request": self.request.terms.id, **self.request.manifest()}
-            document |= self.answer().document()
+        document |= {"request": self.request.terms.id, **self.request.manifest()}
+        document |= self.answer().document()
         if self.template is not None:
             changed, difference = list(self.template.changed_code), self.template_difference()
             document["template"] = {
@@ -162,7 +158,7 @@ def waiting_in(policies: Sequence[client.Object]) -> list[dict[str, Any]]:
 
 
 async def decided(edge: access.Edge) -> list[dict[str, Any]]:
-    """Return each approval and rejection. An approval by name, as 0.2.0 gives it, has no `terms`."""
+    """Return each approval and rejection. An approval by name, as 0.2.0 has stored it, has no `terms`."""
     return decided_in(await edge.objects(access.POLICY))
 
 
@@ -194,16 +190,15 @@ async def reviews(edge: access.Edge, training: str, request_id: str = "") -> lis
             f"{training} does not wait for an approval in namespace {edge.namespace}; "
             + (f"these do: {choices}" if choices else "no training does")
         )
-    if any(request is None and "requests" in policy["status"] for policy, request in asking):
+    described = [(policy, request) for policy, request in asking if request is not None]
+    if len(described) < len(asking):
         raise Refused(
             f"the agent describes only {approvals.MOST_REQUESTS} of the trainings that wait, and "
             f"{training} is not among them; approve or reject others first"
         )
     if request_id:
-        asking = [
-            (policy, request) for policy, request in asking if request and request.terms.id == request_id
-        ]
-        if not asking:
+        described = [(policy, request) for policy, request in described if request.terms.id == request_id]
+        if not described:
             raise Refused(f"{training} does not wait with the request {request_id}; review it again")
     earlier = [
         verdict
@@ -216,7 +211,7 @@ async def reviews(edge: access.Edge, training: str, request_id: str = "") -> lis
         await _with_apps(
             edge, Review(training, policy["metadata"]["name"], request, None, last_approved), policy
         )
-        for policy, request in asking
+        for policy, request in described
     ]
 
 
@@ -237,12 +232,6 @@ def save_app(open_reviews: Sequence[Review], directory: Path) -> None:
 
 
 async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -> Review:
-    if review.request is None:
-        gap = (
-            "this edge's agent reports only names, so an approval covers any app under this name and "
-            "does not expire; `hanse join --apply` upgrades the agent"
-        )
-        return dataclasses.replace(review, gaps=(gap,))
     request, terms = review.request, review.request.shown_terms
     app, gap = await _app(edge, terms.app_digest)
     gaps, before, difference = [gap] if gap else [], None, None
@@ -348,12 +337,11 @@ async def approve(
     valid_seconds: after this time the training waits again; None: never.
     """
     for review in open_reviews:
-        # Owners judge a template by its settings. An older agent, which reports no check, cannot show more.
-        if review.hides_settings and review.template and review.request and review.request.check:
+        # Owners judge a template by its settings.
+        if review.hides_settings and review.template:
             raise Refused(f"nothing was approved, because {_HIDDEN_SETTINGS}")
     expires = None
     if valid_seconds is not None:
-        _demand_requests(open_reviews, "approvals that expire")
         if not 1 <= valid_seconds <= MAXIMUM_VALID_SECONDS:
             raise Refused("an approval can be valid for 1 second to 3650 days, or without an end")
         expires = _now() + dt.timedelta(seconds=round(valid_seconds))
@@ -362,17 +350,16 @@ async def approve(
 
 async def reject(edge: access.Edge, open_reviews: Sequence[Review], reason: str) -> list[str]:
     """Like `approve`. The data scientist reads the reason in the training's status."""
-    _demand_requests(open_reviews, "rejections")
     reason = " ".join(reason.split())
     if not 0 < len(reason) <= approvals.MAXIMUM_REASON_CHARACTERS or not reason.isprintable():
         raise Refused(
             f"a rejection needs a reason of 1 to {approvals.MAXIMUM_REASON_CHARACTERS} printable characters"
         )
     names = await _record(edge, open_reviews, result=approvals.Result.REJECTED, reason=reason)
-    for rule in sorted({review.request.automatic_rule for review in open_reviews if review.request} - {""}):
+    for rule in sorted({review.request.automatic_rule for review in open_reviews} - {""}):
         edge.session.note(
             f"rule {rule} allows this training at other times without an approval; the rejection stops only "
-            "this version, and no agent of 0.2.0 knows it, so add a rule that denies the training"
+            "this version, so add a rule that denies the training"
         )
     return names
 
@@ -402,23 +389,11 @@ def _now() -> dt.datetime:
     return dt.datetime.now(dt.UTC).replace(microsecond=0)
 
 
-def _demand_requests(open_reviews: Sequence[Review], feature: str) -> None:
-    if any(review.request is None for review in open_reviews):
-        raise Refused(
-            f"nothing was changed, because this edge's agent does not know {feature}; upgrade it with "
-            "`hanse join --apply`"
-        )
-
-
 async def _record(edge: access.Edge, open_reviews: Sequence[Review], **fields: Any) -> list[str]:
     fields |= {"by": approvals.bounded(await edge.user()), "at": _now()}
     for review in open_reviews:
 
         def extended(policy: client.Object, review: Review = review) -> dict[str, str]:
-            if review.request is None:
-                if "requests" in (policy.get("status") or {}):
-                    raise Refused(f"the agent was upgraded meanwhile; review {review.training} again")
-                return {APPROVAL_ANNOTATION: ",".join(dict.fromkeys([*_names(policy), review.training]))}
             terms = review.request.terms
             others = [verdict for verdict in _verdicts(policy) if verdict.terms != terms]
             text = approvals.annotation_of([*others, approvals.Verdict(terms=terms, **fields)])

@@ -19,7 +19,7 @@ def describe(
     lock: locks.Lock | None, request: approvals.ApprovalRequest, hub_wheels: tuple[str, ...] | None
 ) -> list[str]:
     """Return a sentence for each origin of the lock's packages. hub_wheels: see `decision.Allowed`."""
-    installed = request.installed or approvals.Installed()  # an agent of 0.4.0 does not say
+    installed = request.installed or approvals.Installed()
     # The model of a service gets all packages of its lock, also those that the image has.
     uses_installed = not request.terms.image and request.terms.use is approvals.Use.TRAINING
     present = _find_present(installed) if uses_installed else {}

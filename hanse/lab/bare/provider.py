@@ -197,8 +197,6 @@ class Bare(base.Lab):
         second = node.Node(lab, first.cluster.second_node)
         if problem := first.problem():
             raise interface.LabError(f"{cluster} does not work ({problem}); first run `hanse lab up`")
-        if not first.credentials.file(f"{components.kubelet_user(second.cluster)}.token").exists():
-            raise interface.LabError(f"an earlier version made lab {self.name}; take it down and up again")
         tools = programs.ensure(lab.plan.kubernetes, lambda text: progress(self.name, text))
         shell = busybox.read(lambda text: progress(self.name, text))
         progress(second.cluster.name, "starting")

@@ -19,6 +19,7 @@ from federation.models import round_history, stored_models
 from federation.telemetry import trace_ids
 from federation.wire import denials
 from tests.fakes import exchange, otlp, owned_edge
+from tests.fakes.hub import render
 from tests.loopback.aggregator import wired_aggregator as wired
 from tests.loopback.aggregator.wired_aggregator import Training
 from tests.process import deaths
@@ -135,7 +136,7 @@ def test_a_resume_from_a_snapshot_keeps_the_best_round_and_takes_more_rounds(tra
 
     assert training.asked == [("zurich", number) for number in (1, 2, 3, 4)]
     assert (finished.model_round, wired.read_weight(finished)) == (1, 1)
-    assert "snapshot" in finished.message
+    assert "snapshot" in render(finished)
     assert min(report.round for report in training.hub.reports) >= 2
     history = (wired.locate_model(finished) / round_history.FILE).read_text().splitlines()
     assert [record.round for record in round_history.read(history)][-4:] == [1, 2, 3, 4]
@@ -196,7 +197,7 @@ def test_a_failure_of_the_app_is_reported(training: Training, code: str, reason:
     training.connect("zurich")
     finished = training.wait()
     assert finished.reason == reason
-    assert words in finished.message
+    assert words in render(finished)
 
 
 @pytest.mark.parametrize(
@@ -215,7 +216,7 @@ def test_an_unusable_spec_fails_before_a_client_connects(
     training.start()
     finished = training.wait()
     assert finished.reason == reason
-    assert words in finished.message
+    assert words in render(finished)
 
 
 def test_a_missing_function_for_the_first_model_is_named(training: Training) -> None:
@@ -223,7 +224,7 @@ def test_a_missing_function_for_the_first_model_is_named(training: Training) -> 
     training.spec["strategy"] = STRATEGY
     training.start()
     training.connect("zurich")
-    assert "initial-arrays: job:zeros" in training.wait().message
+    assert "initial-arrays: job:zeros" in render(training.wait())
 
 
 def test_a_failed_import_is_reported_with_its_line(training: Training) -> None:
@@ -231,7 +232,7 @@ def test_a_failed_import_is_reported_with_its_line(training: Training) -> None:
     training.start()
     finished = training.wait()
     assert finished.reason == "AppNotLoadable"
-    assert "fix the import" in finished.message
+    assert "fix the import" in render(finished)
     assert any("job.py" in line for line in finished.log_tail)
 
 
@@ -248,7 +249,7 @@ def test_an_unusable_store_fails_a_new_training(training: Training) -> None:
     training.start()
     finished = training.wait()
     assert finished.reason == "StorageUnavailable"
-    assert "Models cannot be stored" in finished.message
+    assert "Models cannot be stored" in render(finished)
 
 
 @pytest.mark.parametrize("handler", ["raise", "pass", "raise KeyError"])
@@ -291,7 +292,7 @@ def test_secure_aggregation_gives_the_strategy_the_average(training: Training) -
         finished = training.wait()
     assert finished.succeeded, finished
     assert stored_models.read_card(wired.locate_model(finished))["protection"]["masks"]
-    assert "Secure aggregation rounded floats" in finished.message
+    assert "Secure aggregation rounded floats" in render(finished)
     assert wired.read_weight(finished) == pytest.approx(0.0625, abs=0.001)
 
 
@@ -300,7 +301,7 @@ def test_secure_aggregation_refuses_flowers_older_api(training: Training) -> Non
     training.spec |= owned_edge.MASKED
     training.start()
     training.connect("north", "south", "west")
-    assert "Flower's older API" in training.wait().message
+    assert "Flower's older API" in render(training.wait())
 
 
 def read_history(training: Training) -> list[round_history.Round]:
@@ -333,7 +334,7 @@ def test_a_replay_has_no_durations_and_names_a_file_that_it_has_written_again(tr
 
     finished = training.complete("zurich")
 
-    assert "for overwritten files" in finished.message
+    assert "for overwritten files" in render(finished)
     assert [record.seconds is None for record in read_history(training) if record.round == 1] == [True]
     assert all(report.round_started_at for report in training.hub.reports)
 
@@ -432,7 +433,7 @@ def test_the_app_gets_no_replies_that_its_host_finds_exposed(training: Training)
     training.connect("zurich")
     finished = training.wait()
     assert (finished.reason, finished.model_uri) == ("TooFewMembers", "")
-    assert "Nothing hides 1 reply" in finished.message
+    assert "Nothing hides 1 reply" in render(finished)
 
 
 def test_a_failure_in_an_installed_app_has_its_line(training: Training) -> None:
@@ -441,7 +442,7 @@ def test_a_failure_in_an_installed_app_has_its_line(training: Training) -> None:
     training.settings["installed_app"] = config.InstalledApp(client_app="job:c", server_app="job:app")
     training.start()
     training.connect("zurich")
-    assert "(job.py" in training.wait().message
+    assert "(job.py" in render(training.wait())
 
 
 def test_a_retry_selects_anew_if_a_round_has_failed_before_it_was_sent(training: Training) -> None:

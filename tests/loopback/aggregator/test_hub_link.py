@@ -161,6 +161,6 @@ async def test_a_long_training_of_many_clusters_tells_its_end(scene: Scene) -> N
     await link.run()
 
     report = await scene.hub.finished
-    assert (report.reason, report.message[:100]) == ("ServerAppFailed", "ü" * 100)
+    assert (report.reason, report.cause[:100]) == ("ServerAppFailed", "ü" * 100)
     assert [entry.round for entry in scene.hub.reports[-1].metrics] == list(range(19_991, 20_001))
     assert len(scene.hub.reports[-1].clusters) == 1000

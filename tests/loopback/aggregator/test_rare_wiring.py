@@ -16,6 +16,7 @@ from federation.system import version
 from federation.telemetry import trace_ids
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange, otlp, owned_edge
+from tests.fakes.hub import render
 from tests.loopback.aggregator import wired_aggregator as wired
 from tests.loopback.aggregator.wired_aggregator import Training
 from tests.process import deaths
@@ -73,7 +74,7 @@ def test_a_flower_with_another_average_refuses_secure_aggregation_before_the_imp
     start_on_untested_flower(training, Check.AVERAGE)
     finished = training.wait()
     assert finished.reason == "AppNotLoadable"
-    assert "Secure aggregation cannot run on Flower 1.99.0" in finished.message
+    assert "Secure aggregation cannot run on Flower 1.99.0" in render(finished)
 
 
 @pytest.mark.slow
@@ -85,7 +86,7 @@ def test_a_flower_with_another_average_averages_plain_updates_itself(training: T
     training.connect("zurich", "geneva")
     finished = training.wait()
     assert finished.succeeded, finished
-    assert "Flower averages the updates itself" in finished.message
+    assert "Flower averages the updates itself" in render(finished)
 
 
 @pytest.mark.slow
@@ -175,7 +176,7 @@ def test_a_server_script_is_found_in_the_apps_directory(training: Training) -> N
     training.pack("raise KeyError", '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"')
     training.start()
     training.connect("zurich", "geneva")
-    assert "raised KeyError (job.py:1)" in training.wait().message
+    assert "raised KeyError (job.py:1)" in render(training.wait())
 
 
 @pytest.mark.slow

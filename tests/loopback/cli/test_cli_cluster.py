@@ -932,16 +932,19 @@ def test_an_owner_approves_a_training_that_waits(cluster: Terminal) -> None:
     """Those that wait are listed; an approval is added to the others, and is refused where none is needed."""
     manual = policy("mine", "approving")
     manual["metadata"]["annotations"] = {"hanse.dev/approved-trainings": "lab/old"}
-    cluster.put(namespace("approving"), manual | {"status": {"awaitingApproval": ["lab/new", "lab/other"]}})
+    request = {"terms": {"training": "lab/new", "dataset": "rows"}, "rule": "all"}
+    status = {"awaitingApproval": ["lab/new", "lab/other"], "requests": [request]}
+    cluster.put(namespace("approving"), manual | {"status": status})
     listed = cluster.hanse("approve", "-n", "approving", "-o", "json")
-    assert json.loads(listed.stdout) == [
-        {"training": "lab/new", "policy": "mine"}, {"training": "lab/other", "policy": "mine"},
-    ]  # fmt: skip
-    approved = cluster.hanse("approve", "lab/new", "-n", "approving")
-    assert approved.stdout == "lab/new is approved in EdgePolicy mine\n", approved.output
+    rows = [(row["training"], row["policy"]) for row in json.loads(listed.stdout)]
+    assert rows == [("lab/new", "mine"), ("lab/other", "mine")]
+    approved = cluster.hanse("approve", "lab/new", "-n", "approving", "--yes")
+    assert approved.stdout.endswith("lab/new is approved in EdgePolicy mine\n"), approved.output
     stored = cluster.get("EdgePolicy", "mine", "approving")
     assert stored is not None
-    assert stored["metadata"]["annotations"]["hanse.dev/approved-trainings"] == "lab/old,lab/new"
+    assert stored["metadata"]["annotations"]["hanse.dev/approved-trainings"] == "lab/old"
+    decided = cluster.hanse("approve", "--decided", "-n", "approving", "-o", "json")
+    assert [row["training"] for row in json.loads(decided.stdout)] == ["lab/old", "lab/new"]
     refused = cluster.hanse("approve", "lab/new", "-n", "approving")
     assert (refused.exit_code, refused.stderr) == (
         2,

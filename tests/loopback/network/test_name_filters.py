@@ -10,7 +10,7 @@ import pytest
 from coordinator.operator.sni_router import envoy, files
 from edge_agent.agent import credentials as agent_credentials
 from federation.system import operating_system
-from federation.trust import credentials, name_filters, pinning
+from federation.trust import credentials, name_filters
 from federation.wire import addresses
 from federation.wire.bandwidth import throttling
 from tests.fakes import exchange, gated_edge, routers, running_hub
@@ -107,19 +107,6 @@ async def test_without_a_filter_nothing_is_wrapped(scene: door_scene.Scene, port
     scene.door_address = f"{routers.HOST}:{port}"
     await scene.join()
     assert await name_filters.find_relay(scene.door_address, CONTROL, throttle=throttling.UNLIMITED) == ""
-
-
-@pytest.mark.asyncio
-async def test_an_older_hub_behind_a_filter_is_named_as_the_cause(scene: door_scene.Scene) -> None:
-    """Its router passes each unknown server name to the enrollment listener."""
-    _, identity = await scene.join()
-    with behind_filter(scene, routers.Refusal.ANSWERS, scene.hub.listeners.enrollment_address) as address:
-        with pytest.raises(
-            pinning.HubUnreachable, match=r"refuses the TLS server name enrollment\.hanse\.local"
-        ):
-            await scene.join()
-        cause = await agent_credentials.diagnose_connection(address, identity.path)
-    assert f"upgrade it, or let all names below hanse.local pass to {address}" in cause
 
 
 def test_a_gate_trains_through_the_filter_once_its_aggregator_has_a_route(

@@ -115,12 +115,10 @@ def test_a_door_that_never_opens_costs_ten_seconds() -> None:
     assert clock.seconds == network.AGGREGATOR_SECONDS
 
 
-@pytest.mark.parametrize("form", ["{}", "ipv4:{}", "ipv4:127.0.0.1:1,{}"])
-def test_the_door_is_found_in_what_grpc_dials(form: str) -> None:
-    """Names and lists of IP addresses."""
+def test_the_check_begins_once_the_gate_answers() -> None:
     clock = Clock()
     with listener() as (_, door):
-        look((closed_port(),), form.format(door), clock)
+        look((closed_port(),), door, clock)
     assert clock.seconds == 0
 
 

@@ -129,15 +129,14 @@ def test_a_stop_is_undone_for_one_training(cluster, edge):
     assert (rule["effect"], rule["trainings"]) == ("Deny", [{"namespace": "lab", "name": "b"}])
 
 
-def test_an_older_agent_gets_an_approval_only_without_an_expiry(cluster, edge):
+def test_a_training_that_the_agent_has_not_described_is_listed_but_not_approved(cluster, edge):
     cluster.put(
         resources.resource("EdgePolicy", "owner", "site", {}, {"awaitingApproval": ["lab/a", "lab/b"]})
     )
     assert [row["training"] for row in edge.waiting()] == ["lab/a", "lab/b"]
-    with pytest.raises(hanse.Refused, match="approvals that expire"):
-        edge.approve("lab/b", valid_for="30d")
-    edge.approve("lab/b")
-    assert [(row["training"], row["result"]) for row in edge.decided()] == [("lab/b", "Approved")]
+    with pytest.raises(hanse.Refused, match="lab/b is not among them"):
+        edge.approve("lab/b")
+    assert not list(edge.decided())
 
 
 def test_budgets_are_those_of_the_edges_namespace(cluster, edge):

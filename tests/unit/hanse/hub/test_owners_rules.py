@@ -105,13 +105,11 @@ def test_a_summary_names_no_image_package_key_or_size(rule: dict[str, Any]) -> N
     assert edge(policy(rule, "Nothing"))["status"]["datasets"][0]["requirements"] == []
 
 
-def test_an_old_agent_another_processor_and_a_missing_role_each_get_a_sentence() -> None:
+def test_another_processor_and_a_missing_role_each_get_a_sentence() -> None:
     training = candidate(lock=LOCK)
-    for processor, words in (("", "too old"), ("aarch64", "locked for x86_64 only")):
-        (warning,) = owners_rules.warnings(
-            [cluster_api.read_cluster(edge(policy({}, "Summary"), processor))], training
-        )
-        assert warning.startswith("zurich cannot participate") and words in warning
+    arm_edge = cluster_api.read_cluster(edge(policy({}, "Summary"), "aarch64"))
+    (warning,) = owners_rules.warnings([arm_edge], training)
+    assert warning.startswith("zurich cannot participate") and "locked for x86_64 only" in warning
     (warning,) = owners_rules.warnings(None, training)
     assert warning.startswith("not checked") and "hanse-clusters-view" in warning
     assert list(owners_rules.warnings(None, candidate())) == []
