@@ -1,7 +1,4 @@
-"""Renders the last message of a training, with the next step for the place where the user is. Pure.
-
-Hubs and commands of 0.8.0 and older still search these sentences for the texts in `older_wording`.
-"""
+"""Renders the last message of a training, with the next step for the place where the user is. Pure."""
 
 from __future__ import annotations
 

@@ -13,7 +13,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field, ValidationError
 
-from federation.api import meta, model_urls
+from federation.api import meta, model_urls, older_statuses
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
 from federation.api.reasons import ClusterState, TrainingPhase
@@ -1545,14 +1545,15 @@ _NO_CONDITION = meta.Condition.model_validate({})
 
 
 def read_status(stored: object) -> FederatedTrainingStatus:
-    """Return a status as any release has stored it; see `StatusModel`. One that is no object is empty.
+    """Return a status of any release in today's format; see `StatusModel`. One that is no object is empty.
 
     A status that was read before is returned as it is.
     """
     try:
-        return FederatedTrainingStatus.model_validate(stored or {}, by_name=False)
+        status = FederatedTrainingStatus.model_validate(stored or {}, by_name=False)
     except ValidationError:
         return FederatedTrainingStatus()
+    return older_statuses.migrate(status)
 
 
 class FederatedTraining(meta.Resource):

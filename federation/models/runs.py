@@ -16,7 +16,14 @@ from typing import Any, Final
 from federation.api import ending_words, older_wording, training_ending
 from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
-from federation.models import app_metrics, divergence, round_history, stored_models, training_status
+from federation.models import (
+    app_metrics,
+    divergence,
+    older_histories,
+    round_history,
+    stored_models,
+    training_status,
+)
 from federation.models.cards import Card
 from federation.models.training_view import Fields, Training
 
@@ -223,24 +230,16 @@ class Record:
 
     @functools.cached_property
     def kept_phases(self) -> Mapping[str, round_history.Phase]:
-        """The phases of the model's round. Older cards have only aggregates, the oldest runs no history."""
-        if kept_metrics := self.card.get("kept_metrics"):
-            return {name: round_history.phase_from(phase) for name, phase in kept_metrics.items()}
-        for recorded in self.history:
-            if recorded.round == self.card.get("round"):
-                return recorded.phases
-        return {
-            entry["phase"]: round_history.phase_from({"metrics": entry["values"]})
-            for entry in self.card.get("metrics", ())
-            if entry["round"] == self.card["round"]
-        }
+        """The phases of the model's round."""
+        kept_metrics = self.card.get("kept_metrics") or {}
+        return {name: round_history.phase_from(phase) for name, phase in kept_metrics.items()}
 
     @functools.cached_property
     def history(self) -> Sequence[round_history.Round]:
         """Empty for the oldest runs."""
         try:
             with (self.files / round_history.FILE).open(encoding="utf-8", errors="replace") as lines:
-                return round_history.read(lines)
+                return older_histories.migrate(round_history.read(lines), self.report)
         except FileNotFoundError:
             return ()
 

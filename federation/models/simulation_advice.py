@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from federation.api import ending_words, meta, older_wording, reasons
+from federation.api import ending_words, meta, reasons
 from federation.api import training as training_api
 
 Status = training_api.FederatedTrainingStatus
@@ -64,9 +64,8 @@ def adapt_cluster(cluster: Mapping[str, Any]) -> Mapping[str, Any]:
 
 
 def _describe_condition(condition: meta.Condition, status: Status) -> str:
-    if status.phase != reasons.TrainingPhase.FAILED or condition.type not in _REPEAT_THE_FAILURE:
+    is_failed = status.phase == reasons.TrainingPhase.FAILED
+    if not is_failed or status.ending is None or condition.type not in _REPEAT_THE_FAILURE:
         return _MESSAGES.get(condition.reason, condition.message)
-    if status.ending is None:
-        return older_wording.replace_restart(condition.message, ending_words.RESTART_OF_SIMULATION)
     _, line_break, traceback = condition.message.partition("\n")
     return ending_words.render(status.ending, ending_words.RESTART_OF_SIMULATION) + line_break + traceback

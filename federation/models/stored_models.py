@@ -19,7 +19,7 @@ import safetensors
 from federation.api import user_errors
 from federation.apps import bundle, written_files
 from federation.apps import errors as app_errors
-from federation.models import cards
+from federation.models import cards, older_cards
 
 if TYPE_CHECKING:
     import numpy.typing as npt
@@ -102,14 +102,15 @@ def open_model(directory: pathlib.Path) -> StoredModel:
 
 
 def read_card(directory: pathlib.Path) -> cards.Card:
-    """Return the card in a directory. Raises: ModelUnreadable, OSError."""
+    """Return the card in a directory, in today's format. Raises: ModelUnreadable, OSError."""
     file = directory / CARD
     if not file.is_file():
         raise ModelUnreadable(f"{directory}: there is no {CARD}; pass the directory of a stored model")
     try:
-        return cards.parse(file.read_bytes())
+        card = cards.parse(file.read_bytes())
     except ValueError as error:
         raise ModelUnreadable(f"{file} {error}; fetch the model again") from error
+    return older_cards.migrate(card, directory)
 
 
 def read_arrays(file: pathlib.Path, card: cards.Card | None = None) -> Arrays:
@@ -139,7 +140,7 @@ def read_arrays(file: pathlib.Path, card: cards.Card | None = None) -> Arrays:
 
 
 def _natural_order(names: Sequence[str]) -> Sequence[str]:
-    """Return the names of an older card. Numbers are the positions of a list: 2 comes before 10."""
+    """Return names whose order no card has. Numbers are the positions of a list: 2 comes before 10."""
     return sorted(names, key=int) if all(name.isascii() and name.isdigit() for name in names) else names
 
 

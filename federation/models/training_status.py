@@ -9,7 +9,7 @@ import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from federation.api import failures, meta, metric_directions, older_wording, reasons, training_ending
+from federation.api import failures, meta, metric_directions, reasons, training_ending
 from federation.api import training as training_api
 from federation.models import app_metrics
 
@@ -107,8 +107,8 @@ def list_warnings(status: Status) -> list[str]:
 
 
 def read_ending(status: Status) -> training_ending.Ending:
-    """Return the parts of the last message, also if an older hub has written only the sentence."""
-    return status.ending or older_wording.read_ending(message(status))
+    """Return the parts of the last message; empty ones unless the training has completed or failed."""
+    return status.ending or training_ending.Ending(cause="")
 
 
 def number(text: str) -> float:
@@ -147,12 +147,8 @@ def summary_metric(status: Status) -> str:
 
 
 def total_rounds(status: Status) -> int | None:
-    """Return how many rounds the training has; None if that is unknown.
-
-    An app with its own loop can run more rounds than its run config states. Older hubs then keep the total.
-    """
-    total = status.round.total if status.round else None
-    return total if total and total >= status.current_round else None
+    """Return how many rounds the training has; None if that is unknown."""
+    return (status.round.total or None) if status.round else None
 
 
 def main_entry(entries: Iterable[Entry], deciding: str = "", kept_round: int | None = None) -> Entry | None:

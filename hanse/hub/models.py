@@ -11,12 +11,12 @@ from typing import Any
 
 from federation.api import meta
 from federation.api import training as training_api
-from federation.models import round_history, stored_models, training_status
+from federation.models import stored_models, training_status
 from federation.models.cards import Card
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.hub import downloads, stored_versions
-from hanse.results import earlier_runs, model_cards, outcomes, records, run_finder
+from hanse.results import earlier_runs, outcomes, records, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -142,18 +142,9 @@ def cards(
 
 def card_for_comparison(directory: Path) -> Card:
     """Return a card whose configuration also has what only a simulation knows: its partition and its data."""
-    card, report = card_with_evaluation(directory), earlier_runs.read_json(directory / outcomes.REPORT_FILE)
+    card, report = (
+        stored_models.read_card(directory),
+        earlier_runs.read_json(directory / outcomes.REPORT_FILE),
+    )
     inputs = {"partition": report.get("partition"), "data": (report.get("basis") or {}).get("data", "")[:12]}
     return {**card, "configuration": {**(card.get("configuration") or {}), **inputs}}
-
-
-def card_with_evaluation(directory: Path) -> Card:
-    """Return a simulation's card. Older releases have each cluster's evaluation only in the history."""
-    card = stored_models.read_card(directory)
-    if card.get("kept_metrics"):
-        return card
-    try:
-        with (directory / round_history.FILE).open(encoding="utf-8", errors="replace") as lines:
-            return model_cards.with_history(card, round_history.read(lines))
-    except OSError:
-        return card

@@ -9,7 +9,7 @@ import difflib
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Any
 
-from federation.api import ending_words, older_wording, reasons
+from federation.api import ending_words, reasons
 from federation.api.reasons import TrainingPhase
 from federation.kube import errors, object_watch, round_history
 from federation.models import training_status
@@ -116,10 +116,8 @@ async def changes(session: Session, training: str) -> AsyncGenerator[Training, N
 
 def _render_last_message(training: Training) -> str:
     reason, restart = training_status.explanation(training.status).reason, ending_words.RESTART_BY_APPLY
-    if reason not in _OF_THE_APP:
+    if reason not in _OF_THE_APP or training.status.ending is None:
         return training.message
-    if training.status.ending is None:
-        return older_wording.replace_restart(training.message, restart)
     return ending_words.render_on_hub(training.status.ending, reason, training.full_name, restart)
 
 
@@ -194,7 +192,7 @@ def _why_final(training: Training) -> str:
         return "spec.stop is true"
     if training.is_confidential:
         return "a confidential training keeps no journal"
-    return "the hub has not kept its state, as before version 0.7.0"
+    return "the hub has not kept its state"
 
 
 # ---- deleting ----

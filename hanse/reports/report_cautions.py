@@ -71,15 +71,12 @@ def _has_replied(run: Record, cluster: str) -> bool:
 
 
 def _protection(run: Record) -> Iterator[str]:
-    """Cards of older releases have no `protection`, but their spec and their gates' notices say the same."""
+    """A card of an older release does not say whether updates were masked, but the training's spec does."""
     protection, privacy = run.card.get("protection") or {}, run.training.spec.get("privacy") or {}
     if protection.get("masks", privacy.get("secureAggregation") == "Required"):
         masked = "The updates were masked (secure aggregation), so the hub could read only their sum."
         yield f"{masked} Each cluster's metrics were not masked." if run.evaluations else masked
-    noisy = protection.get("noise_at") or [
-        name for name, notices in run.gate_notices.items() if "NoiseAdded" in notices
-    ]
-    if noisy:
+    if noisy := protection.get("noise_at"):
         yield (
             f"Noise for differential privacy was added at {sentences.listed(sorted(noisy), _NAMED)}, to the "
             "updates and to the metrics. It costs accuracy, and the figures from there are not exact."

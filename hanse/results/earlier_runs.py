@@ -4,21 +4,18 @@ from __future__ import annotations
 
 import contextlib
 import dataclasses
-import datetime as dt
 import json
 import os
 import pwd
 import re
 import unicodedata
 import urllib.parse
-import uuid
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from federation.api import meta
 from federation.models import round_history, stored_models
-from hanse.results import live_status, outcomes, run_notes
+from hanse.results import live_status, older_runs, outcomes, run_notes
 
 RUNS = Path("hanse-runs")
 """The directory with the results of all runs that have no `--keep`."""
@@ -140,47 +137,18 @@ def _training_name(directory: Path) -> str:
     return directory.name.rsplit("-", 3)[0]  # `hanse simulate` adds date, time and process
 
 
+def load(directory: Path) -> tuple[dict[str, Any], dict[str, Any]]:
+    """Return a run's FederatedTraining with its status, and its report. Raises: MALFORMED.
+
+    The training is empty before the run's start, and the report until its end.
+    """
+    report = read_json(directory / outcomes.REPORT_FILE)  # first, so that the status is never the older one
+    training = live_status.read(directory).get("training") or {}
+    return older_runs.migrate(training, report, lambda: _written_at(directory))
+
+
 def training_of(directory: Path) -> dict[str, Any]:
-    """Return a run's FederatedTraining with its status; empty before its start. Raises: MALFORMED."""
-    return live_status.read(directory).get("training") or _from_report(directory)
-
-
-def _from_report(directory: Path) -> dict[str, Any]:
-    """Return the FederatedTraining of a run without status.json, which older releases did not write."""
-    report = read_json(directory / outcomes.REPORT_FILE)
-    if not report:
-        return {}
-    namespace, _, name = str(report.get("training", "")).rpartition("/")
-    state, rounds = report.get("state"), report.get("rounds", 0)
-    kept_round = (report.get("model") or {}).get("round")
-    ended = dt.datetime.fromtimestamp(_written_at(directory), dt.UTC)
-    started = meta.timestamp(ended - dt.timedelta(seconds=(report.get("seconds") or {}).get("rounds") or 0))
-    # A tracker recognizes a run by its uid, also after the directory was moved.
-    uid = str(uuid.uuid5(uuid.NAMESPACE_OID, json.dumps([report.get("results"), report.get("seconds")])))
-    return {
-        "metadata": {"namespace": namespace, "name": name, "uid": uid, "creationTimestamp": started},
-        "status": {
-            "phase": state,
-            "conditions": [{"type": state, "status": "True", "message": report.get("message", "")}],
-            "startedAt": started,
-            "completedAt": meta.timestamp(ended),
-            "round": {"current": rounds},
-            "clusters": report.get("clusters") or [],
-            "metrics": [
-                entry | {"values": _texts(entry["values"])}
-                for entry in report.get("metrics") or ()
-                if entry["round"] in (rounds, kept_round)
-            ],
-            "model": report.get("model"),
-            "transfer": {f"bytes{way.title()}": value for way, value in (report.get("bytes") or {}).items()},
-            "phaseSeconds": _texts(report.get("phaseSeconds") or {}),
-        },
-    }
-
-
-def _texts(numbers: dict[str, float | None]) -> dict[str, str]:
-    """Return a report's numbers as a status has them. A report has null for NaN."""
-    return {name: "nan" if value is None else str(float(value)) for name, value in numbers.items()}
+    return load(directory)[0]
 
 
 def read_json(file: Path) -> dict[str, Any]:

@@ -75,13 +75,6 @@ def comparison(cards: Sequence[Card]) -> tuple[dict[str, list[Any]], dict[str, l
     }
 
 
-def with_history(card: Card, history: Sequence[round_history.Round]) -> Card:
-    """Give a card of an older release the `kept_metrics` that its training's history has."""
-    phases = next((record.phases for record in history if record.round == card.get("round")), {})
-    documents = {name: round_history.measurements_document(phase) for name, phase in phases.items()}
-    return {**card, "kept_metrics": documents}
-
-
 def on_same_clusters(cards: Sequence[Card]) -> dict[str, same_clusters.Shared | None]:
     """Return the metrics that different clusters evaluated, on those that evaluated all models.
 

@@ -27,8 +27,7 @@ def of_directory(directory: Path) -> Record:
 def read(directory: Path) -> Record:
     """Like `of_directory`. Damaged results raise MALFORMED, here or when the record is used."""
     is_running = outcomes.is_running(directory)  # first: a run writes its report before it ends
-    report = earlier_runs.read_json(directory / outcomes.REPORT_FILE)
-    training = earlier_runs.training_of(directory)
+    training, report = earlier_runs.load(directory)
     if not isinstance(training.get("status") or {}, dict):  # it would be shown as a run that has not begun
         raise TypeError("the status is not an object")
     return Record(

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from federation.api import cluster as cluster_api
-from federation.api import ending_words, failures, meta, older_wording, reasons
+from federation.api import ending_words, failures, meta, reasons
 from federation.api.training import ClusterStatus, RoundStatus
 from federation.models import app_metrics, runs, simulation_advice, stored_models, training_status
 from federation.models.cards import Card
@@ -83,10 +83,7 @@ def _ending(entry: Entry) -> tuple[str, str]:
     """Return the phase and the message that replace those of the status; empty texts if they hold."""
     record = entry.record
     if record.report:
-        message = str(record.report.get("message", ""))
-        if record.training.status.ending is None:
-            message = older_wording.replace_restart(message, ending_words.RESTART_OF_SIMULATION)
-        return str(record.report.get("state", "")), message
+        return str(record.report.get("state", "")), str(record.report.get("message", ""))
     if record.has_exited:
         return (
             runs.INTERRUPTED,

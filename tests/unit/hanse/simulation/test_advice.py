@@ -8,7 +8,13 @@ import pytest
 from hanse.results import live_status, outcomes, run_logs
 
 ON_HUB = "Any words about `hanse token create` and kubectl."
-OF_0_8 = "Correct the app, then delete the training (kubectl -n lab delete ft ward) and apply it again."
+OF_0_8 = "It broke; fix it, then delete the training (kubectl -n lab delete ft ward) and apply it again."
+FAILED_ON_0_8 = {
+    "phase": "Failed",
+    "conditions": [
+        {"type": type_, "reason": "QuorumLost", "message": OF_0_8} for type_ in ("Ready", "Failed")
+    ],
+}
 
 
 def condition(reason: str, message: str = ON_HUB) -> dict:
@@ -25,7 +31,7 @@ def entry(reason: str) -> dict:
         ("FederatedTraining", condition("NoClusterSelected"), "directory in edges/"),
         ("FederatedTraining", entry("Expelled"), "acceptance: Accepted"),
         ("FederatedTraining", entry("NotAccepted"), "acceptance: Accepted"),
-        ("FederatedTraining", {"phase": "Failed", **condition("QuorumLost", OF_0_8)}, "the simulation again"),
+        ("FederatedTraining", FAILED_ON_0_8, "the simulation again"),
         ("EdgeCluster", condition("NotJoined"), "the simulation starts its agent"),
         ("EdgeCluster", condition("AwaitingAcceptance"), "acceptance: Accepted"),
         ("EdgeCluster", condition("Expelled"), "acceptance: Accepted"),
@@ -44,4 +50,4 @@ def test_the_log_of_an_older_aggregator_has_the_step_of_a_simulation(tmp_path: P
     (tmp_path / outcomes.LOGS / "aggregator.log").write_text(OF_0_8)
     shown = []
     run_logs.read(tmp_path, "", 0, lambda _, line: shown.append(line))
-    assert shown == ["Correct the app, then run the simulation again."]
+    assert shown == ["It broke; fix it, then run the simulation again."]
