@@ -196,7 +196,7 @@ class Rotator:
     def _aggregators_behind(self, keyring: ca_rotation.Keyring) -> list[ca_rotation.Holder]:
         if keyring.phase not in (Phase.PUBLISHED, Phase.SIGNING):
             return []
-        # An older release may have led since the phase began, and signed with the old CA.
+        # This process does not know which certificates an earlier leader has issued in this phase.
         since = max(keyring.since or self._started_at, self._started_at)
         until = since + timedelta(seconds=self._hub.settings.certificate_lifetimes.aggregator_seconds)
         behind = (

@@ -137,7 +137,7 @@ class AgentConfig(pydantic.BaseModel):
     """The directory with the files `username` and `password`, if `proxy` needs them."""
     bandwidth_directory: pathlib.Path | None = None
     """The directory with the files `upload` and `download`, each with a bandwidth limit such as 2Mbit; empty:
-    where `hanse join` and Helm put them. Agents up to 0.10.0 refuse this setting."""
+    where `hanse join` and Helm put them."""
     token_file: pathlib.Path
     """The file with the one-time join token; read only to join."""
     ca_pin: str = ""

@@ -225,7 +225,7 @@ async def _return_token(
     Never ends.
     """
     await connected.wait()
-    # An older hub does not have this call, and the owner may have deleted the token after joining.
+    # The hub may be unreachable, and the owner may have deleted the token after joining.
     with contextlib.suppress(OSError, UnicodeDecodeError, grpc.aio.AioRpcError):
         token = typing_slips.pasted(await asyncio.to_thread(token_file.read_bytes))
         async with channel.use() as open_channel:

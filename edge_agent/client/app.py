@@ -55,7 +55,7 @@ def run(config: client_config.ClientConfig) -> int:
     a failure.
     """
     generators = loading.create_randomness(config)
-    # The gate decides which lines leave. This protects a private training beside a gate of 0.7.0 too.
+    # The gate decides which lines leave. A private training does not even offer them.
     output = None if config.promises_privacy else app_output.Lines()
     with generators.installed(), contextlib.ExitStack() as stack:
         if output is not None:

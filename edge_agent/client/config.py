@@ -72,7 +72,7 @@ class KeptModel(pydantic.BaseModel):
     metric: str = ""
     """The evaluation metric by which both are compared; empty: they are not."""
     has_personal_state: bool = False
-    """Whether the agent serves the state that the evaluation leaves. One of 0.11.0 or earlier does not."""
+    """Always true for an app with `personal-state`, which a client of 0.12 refuses without this field."""
 
 
 class ClientConfig(pydantic.BaseModel):
@@ -110,7 +110,7 @@ class ClientConfig(pydantic.BaseModel):
     stops_when_idle: bool = False
     """Whether the agent stops this client when it is idle. The client then says whether that is safe."""
     rehearses: bool = False
-    """Whether a script may exit with REHEARSED, which an older agent would count as a crash."""
+    """Whether a script may exit with REHEARSED. A client of 0.12 rehearses only with this field."""
     promises_privacy: bool = False
     """Whether the training has spec.privacy.differentialPrivacy."""
 

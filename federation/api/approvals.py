@@ -1,12 +1,9 @@
 """What a training asks of a data owner, and the owner's verdict about it.
 
 The agent publishes each request in the status of the EdgePolicy that asks. `hanse approve` copies the
-request's terms into a verdict, in an annotation of that policy. An agent that does not know this annotation
-ignores it, so the training waits.
-
-A field of the spec would fight with GitOps tools, and the annotation of 0.2.0 would let an older agent run
-any app under that name. The agent keeps waiting apps in ConfigMaps, so that owners read them with their own
-permissions and without the hub.
+request's terms into a verdict, in an annotation of that policy, because a field of the spec would fight with
+GitOps tools. The agent keeps waiting apps in ConfigMaps, so that owners read them with their own permissions
+and without the hub.
 """
 
 from __future__ import annotations
@@ -257,7 +254,7 @@ def annotation_of(verdicts: Iterable[Verdict]) -> str:
 
 
 def names_in(annotation: str) -> list[str]:
-    """Return the trainings that are approved by name alone, as 0.2.0 does it."""
+    """Return the trainings that are approved by name alone, as 0.2.0 has stored them."""
     return [part.strip() for part in annotation.split(",") if part.strip()]
 
 

@@ -128,20 +128,22 @@ class AgentStatus(StatusModel):
     ] = None
     follows_ca: Annotated[
         bool,
-        Doc("is true if the agent renews its certificates immediately when the CA changes.", Change.BY_HUB),
+        Doc(
+            "is always true, because every agent renews its certificates immediately when the CA changes.",
+            Change.BY_HUB,
+        ),
     ] = False
     processor: Annotated[
         meta.Word | None,
         Doc(
-            "is the CPU architecture of the edge's clients, such as x86_64. It is absent if the edge cannot "
-            "install packages.",
+            "is the CPU architecture of the edge's clients, such as x86_64.",
             Change.BY_HUB,
         ),
     ] = None
     python: Annotated[
         meta.ShortText | None,
         Doc(
-            "is the Python version of the edge's images, such as 3.11. Older agents do not report it.",
+            "is the Python version of the edge's images, such as 3.11.",
             Change.BY_HUB,
         ),
     ] = None
@@ -288,12 +290,12 @@ class EdgeClusterStatus(StatusModel):
 
     @property
     def processor(self) -> str:
-        """The architecture of the cluster's clients; empty if its agent cannot install packages."""
+        """The architecture of the cluster's clients; empty until its agent has connected."""
         return (self.agent.processor or "") if self.agent else ""
 
     @property
     def python(self) -> str:
-        """The Python of the cluster's images; empty if its agent reads only a lock's first variant."""
+        """The Python of the cluster's images; empty if it is unknown."""
         return (self.agent.python or "") if self.agent else ""
 
     def find_dataset(self, name: str) -> ClusterDataset | None:

@@ -49,7 +49,7 @@ _ERROR_CODE = re.compile(r"^error \d+: (?=<class |the ClientApp )")
 
 _FLOWER_REASON = re.compile(r"<class '(?:[^']*\.)?(\w+)'>:<'(.*?)(?:'>\.?)?")
 _COPY_OF_APP = re.compile(r'^(  File ")/(?:[^"\n]*/)?(?:state|work)/app/', re.MULTILINE)
-"""Older clients and aggregators name the files in their copy of the app."""
+"""Stored statuses of earlier releases show the files in their copy of the app."""
 
 
 @dataclasses.dataclass(frozen=True)

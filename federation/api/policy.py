@@ -567,13 +567,11 @@ class EdgePolicySpec(ApiModel):
 
 
 HALT_ANNOTATION = f"{meta.GROUP}/halt"
-"""An annotation of an EdgePolicy. With "true", what its rules deny is not refused, but waits. An agent of
-0.6.0 or before refuses it.
-"""
+"""An annotation of an EdgePolicy. With "true", what its rules deny is not refused, but waits."""
 
 APPROVAL_ANNOTATION = f"{meta.GROUP}/approved-trainings"
 """An annotation of an EdgePolicy: the trainings that its owner has approved with any app, as NAMESPACE/NAME,
-separated by commas. 0.2.0 knows only this kind of approval; see `approvals` for the other.
+separated by commas. Only 0.2.0 and earlier have stored it; see `approvals` for today's kind.
 """
 
 MOST_WAITING = 100

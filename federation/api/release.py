@@ -28,7 +28,7 @@ STOPPED_CODE = 0x47415445
 """The code of each error reply of a gate: GATE in ASCII, because apps choose small codes themselves."""
 
 WITHHELD = "the app failed or broke the release rule; ask the edge's owner, who sees the cause"
-"""The end of such an error if its cause may depend on the data. Aggregators of 0.8.0 look for this text."""
+"""The end of such an error if its cause may depend on the data."""
 
 
 class MetricRounds(StrEnum):

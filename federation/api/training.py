@@ -896,8 +896,8 @@ class Communication(ApiModel):
         Encoding | None,
         Doc(
             "specifies when arrays of 64 KiB or more are sent as lossless deltas, which does not change the "
-            "model. Auto measures each link and uses deltas below 500 Mbit/s, except in simulations. Older "
-            "clients, and gates with filters, noise or secure aggregation, always use Plain. Defaults to "
+            "model. Auto measures each link and uses deltas below 500 Mbit/s, except in simulations. "
+            "Gates with filters, noise or secure aggregation always use Plain. Defaults to "
             "Auto.",
             Change.NEXT_START,
         ),
@@ -906,8 +906,8 @@ class Communication(ApiModel):
         UpdatePrecision | None,
         Doc(
             "specifies whether clients round float arrays of 64 KiB or more to make their deltas smaller. A "
-            "value moves by at most 1/32 of the root mean square of its array's change. Older clients, and "
-            "those whose gates filter or add noise, never round. Defaults to Exact.",
+            "value moves by at most 1/32 of the root mean square of its array's change. Clients "
+            "whose gates filter or add noise, never round. Defaults to Exact.",
             Change.NEVER,
         ),
     ] = None

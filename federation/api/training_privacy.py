@@ -48,9 +48,8 @@ class NoiseReason(StrEnum):
 _CAUSES: Mapping[NoiseReason, str] = {
     NoiseReason.OWNERS_AGREED: "all owners have agreed",
     NoiseReason.EQUAL_SIZES: (
-        "the datasets have equal sizes; each cluster adds the full noise to its metrics. In a new training, "
-        "gates of 0.10.0 and later share noise only if every owner sets spec.privacy.noise: Shared in their "
-        "EdgeDataset"
+        "the datasets have equal sizes; each cluster adds the full noise to its metrics. Gates share noise "
+        "only if every owner sets spec.privacy.noise: Shared in their EdgeDataset"
     ),
     NoiseReason.NO_SECURE_AGGREGATION: (
         "the training has no secure aggregation; with three or more clusters, set "

@@ -32,7 +32,7 @@ from federation.apps import bundle, config, errors, flower_versions, hidden_code
 FILE = bundle.LOCK_FILE
 FORMAT = 1
 FORMAT_WITH_FLOWER = 2
-"""Of a lock that brings Flower. Hanse 0.9.0 and older have no self-test for it, and so must refuse it."""
+"""Of a lock that brings Flower."""
 MACHINES = ("x86_64", "aarch64")
 """The architectures of Hanse's images, as `platform.machine()` names them on Linux."""
 

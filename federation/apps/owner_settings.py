@@ -1,6 +1,6 @@
 """The keys by which an edge tells the check of disclosure what its owner has set.
 
-They travel in the node config, which the hub cannot change. A template of 0.4.0 passes no node config to the
+They travel in the node config, which the hub cannot change. An app need not pass its node config to the
 reader of tables. So the client publishes it while it calls the app, and the reader looks here.
 """
 

@@ -144,7 +144,7 @@ def _content_to_wire(
 
 
 def _relabel_raw_arrays(header: pb.MessageHeader) -> None:
-    """Give the result of `tobytes` the label that peers and journals up to 0.10.0 expect for it."""
+    """Give the result of `tobytes` the label with which journals have stored it."""
     for record in header.records:
         for entry in record.arrays.entries:
             dtype = npy.dtype_of(entry.dtype) if entry.serialization == npy.SERIALIZATION else None

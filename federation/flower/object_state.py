@@ -411,8 +411,8 @@ class Written:
 
     has: whether an object is in it.
     reordered: the paths of the sets that `read` would give another order.
-    has_torch: whether it uses the rules of `torch_state`, which releases up to 0.7.0 cannot read.
-    has_further_kinds: the same for `further_kinds` and 0.8.0.
+    has_torch: whether it uses the rules of `torch_state`, which need format 4 of the journal.
+    has_further_kinds: the same for `further_kinds` and format 5.
     """
 
     state: bytes

@@ -21,14 +21,14 @@ MESSAGE_TYPE = "query.hanse_masks"
 
 RECORD = "hanse.masks"
 FIELD = "json"
-CAPABILITY_FIELD = "ability"  # the key that earlier versions read and write
-"""A second field beside an Identity. Release 0.2.0 neither sends nor reads it."""
+CAPABILITY_FIELD = "ability"  # the key in stored journals
+"""A second field beside an Identity. A journal of 0.2.0 does not have it."""
 
 SHARING_FIELD = "sharing"
-"""A third field, since 0.9.0: a `NoiseReason` that says whether the gate shares noise at any size."""
+"""A third field: a `NoiseReason` that says whether the gate shares noise at any size."""
 
 EVEN_SHARES_FIELD = "even_shares"
-"""A fourth field, since 0.10.0: the gate can read the values of `Sums` that ask for even shares."""
+"""A fourth field: the gate can read the values of `Sums` that ask for even shares."""
 
 PLAN_RECORD = "hanse.plan"
 """Has a Plan. It is a part of the question, so all members must get the same."""
@@ -85,8 +85,8 @@ class Identity(Message):
 class Sums(enum.StrEnum):
     """What the private datasets of a round add up.
 
-    The first two also ask for offers with `SumNoise.accepts_even_shares`. Gates and aggregators of 0.9.0 can
-    read neither those values nor that field, so a round with one of them uses the last two.
+    The first two also ask for offers with `SumNoise.accepts_even_shares`. A training that began
+    before 0.10.0 keeps the last two, as its journal has recorded.
     """
 
     ARRAYS = "EvenArrays"
@@ -107,7 +107,7 @@ class Invitation(Message):
     """Begins a round.
 
     question: the digest of the message that all invited members will get.
-    sums: asks for offers with `SumNoise`. Gates of 0.8.0 cannot read it, so it is left out unless it is set.
+    sums: asks for offers with `SumNoise`. It is omitted unless it is set, as in stored invitations.
     """
 
     step: Literal["Invitation"] = "Invitation"

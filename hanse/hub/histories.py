@@ -69,8 +69,8 @@ async def _of_hub(session: Session, training: str) -> History:
     if rounds or not finished:
         return History(rounds, "", deciding)
     gap = (
-        f"{training} has finished round {finished}, but the hub has no history of it: an aggregator of an "
-        "older version of Hanse records none, and a newer one needs a few seconds. Only the last metrics "
+        f"{training} has finished round {finished}, but the hub has no history of it: storing it takes a few "
+        "seconds, and an older version of Hanse stored none. Only the last metrics "
         "in the status are shown"
     )
     if current.model:

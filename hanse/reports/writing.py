@@ -54,7 +54,7 @@ def write(
 
     alone: show each cluster's own model. compare: train these even on a hub, or for many clusters.
     leave_out: also measure each cluster with a model that was trained without it.
-    copies: of release 0.2.0; any number counts as `compare`. timeout: for the trainings on a hub.
+    copies: any number counts as `compare`. timeout: for the trainings on a hub.
     """
     path = to or (source / FILE if isinstance(source, Path) else Path(f"{source.partition('/')[2]}-{FILE}"))
     if to is not None and (

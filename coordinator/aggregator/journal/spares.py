@@ -1,10 +1,10 @@
 """The format of a spare: a snapshot that is stored next to the replies, and replaces them only when needed.
 
-Releases up to 0.10.0 treat a new table or kind of entry as damage, so a spare is a fact that points into a
-segment. That segment has the spare's description, followed by the snapshot's attachment. Like the replies, it
+A spare is a fact that points into a segment, so it needs neither a table nor a kind of entry of its
+own. That segment has the spare's description, followed by the snapshot's attachment. Like the replies, it
 is therefore deleted when the training ends.
 
-An older release deletes those segments and may reuse their numbers, and a retry or `RestartRound` changes
+A segment may have been deleted and its number reused, and a retry or `RestartRound` changes
 entries. Neither is damage: a spare that no longer matches its digests or its entries is ignored.
 """
 

@@ -1,7 +1,7 @@
 """The hub's part in sharing the noise of private datasets. Pure.
 
 At the start, each gate states whether its owner shares noise at any size. If all do, the hub asks for
-undivided sums until the training ends, also of metrics. Otherwise it asks as version 0.8.0 does. It asks
+undivided sums until the training ends, also of metrics. Otherwise it asks for divided arrays alone. It asks
 for even shares only if all gates have stated that they can read that request.
 
 With even shares, each of k members adds 1 / k of the strictest member's variance. If it costs no more noise

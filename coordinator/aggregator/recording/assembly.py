@@ -377,7 +377,7 @@ class Assembler:
 
 
 def _read_noise(header: pb.MessageHeader) -> dict[str, metric_noise.Scale] | None:
-    """Return None if a gate has added noise without stating its size, as those of 0.8.0 do."""
+    """Return None if a gate has added noise without stating its size, as in a journal of 0.8.0."""
     scales = {
         noise.name: metric_noise.Scale(noise.deviation, noise.minimum, noise.maximum)
         for noise in header.metric_noise[: metric_noise.MAXIMUM_METRICS]

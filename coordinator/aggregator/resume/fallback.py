@@ -8,9 +8,9 @@ process starts, because this one has already run a part of the app.
 These restarts do not count as crashes. They are still finite: each fallback consumes a spare, and only the
 first exception since the last finished replay is exempt.
 
-A spare with a *yielding* doubt stands where 0.10.0 had an ordinary snapshot, so any sign of trouble is reason
-enough to use it. Without that doubt, 0.10.0 replayed, and an app may rely on that for its dated files. Such a
-spare is used only if the replay must fail, and not if `RestartRound` would handle the failure as it did then.
+A spare with a *yielding* doubt would otherwise be an ordinary snapshot, so any sign of trouble is reason
+enough to use it. Without that doubt, an app may rely on a replay for its dated files. Such a spare is used
+only if the replay must fail, and not if `RestartRound` would handle the failure.
 """
 
 from __future__ import annotations

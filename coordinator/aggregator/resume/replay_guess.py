@@ -30,7 +30,7 @@ class Doubt:
         why: Part of a sentence.
         remedy: A sentence that says how the app can keep its journal small.
         yields_when_short: Whether a snapshot replaces the replies if the volume runs short. This holds where
-            0.10.0 did not keep them, so that no app has to wait for space that it did not need before.
+            the replies are kept only as a precaution, which is no reason to wait for space.
         outside_paths: Where the app seems to write outside its working directory, if that is the reason.
     """
 

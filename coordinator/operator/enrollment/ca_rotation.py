@@ -11,7 +11,7 @@
 Replacing can follow any phase, and forgets the CAs before it.
 
 A *holder* has a certificate or the CA's hash: an edge, an aggregator or a join token. Some cannot be told of
-B, because they are switched off or of an older release. For them the *bridge* certifies B's key with A's, and
+B, because they are switched off. For them the *bridge* certifies B's key with A's, and
 each certificate of the phase Signing carries it. B has A's name, so the bridge is self-issued and does not
 count against A's path length of zero. A successor with another name has no bridge, and Published then waits
 for all holders.

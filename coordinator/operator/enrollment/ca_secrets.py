@@ -1,13 +1,13 @@
 """Converts the federation's CAs to their Secret and back. `hanse ca` and the hub share this format. Pure.
 
-    tls.crt, tls.key, ca.crt    the CA, as releases up to 0.2.0 and cert-manager know it
+    tls.crt, tls.key, ca.crt    the CA, as cert-manager knows it
     rotation.json               the phase, its start, and the trainings for which it waits
     current.crt, current.key    a copy of the CA, which survives when another program overwrites the first
     next.crt, next.key          the successor
     bridge.crt                  its key, certified by the current CA
 
 The first line keeps the old CA until it is retired. Every holder trusts that CA, and it verifies the
-successor's certificates through the bridge. So a hub of 0.2.0 finds a CA that works in each phase.
+successor's certificates through the bridge. So that line has a CA that works in each phase.
 
 Invariant: `read(written(secret, keyring)).keyring == keyring`, for times in whole seconds.
 """

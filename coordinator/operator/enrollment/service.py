@@ -280,7 +280,7 @@ def superseded(edge_cluster: stores.Object, issued_at: float) -> denials.Denial 
         return None
     joined = meta.timestamp(joined_at)
     return denials.Denial(
-        denials.Reason.REVOKED,  # older agents know this reason, and end their clients
+        denials.Reason.REVOKED,  # with this reason, the agent stops its clients
         f"this certificate is revoked, because another cluster joined as {edge_cluster['metadata']['name']} "
         f"at {joined}; if that was not intended, ask the hub administrator for a token for another name",
     )

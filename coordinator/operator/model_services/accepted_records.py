@@ -5,7 +5,7 @@ even one that `spec.rollout` has rejected. So a ConfigMap that the *training* ow
 and protects it from `keepRounds`. The same goes for the versions of offline edges, which keep serving because
 they do not learn of the deletion.
 
-A service with a ballot keeps it in the same ConfigMap, under a key that 0.10.0 ignores. All methods raise
+A service with a ballot keeps it in the same ConfigMap, under a key of its own. All methods raise
 KubernetesError.
 """
 
@@ -79,7 +79,7 @@ class AcceptedRecords:
         standing = None if record is None else ballot_records.from_text(record.ballot)
         if record is None or standing is None:
             return None
-        # After a rollback, 0.10.0 may have accepted another version.
+        # A hub that was rolled back to 0.10.0 may have stored another accepted version beside this ballot.
         return standing if standing.ballot.accepted == _read_model(record).name else None
 
     async def keep(self, resource: stores.Object, status: Mapping[str, Any], training_uid: str) -> None:

@@ -376,7 +376,7 @@ def _build_roster(
     for membership in memberships:
         cluster = clusters[membership.cluster]
         if snap.stands_by and membership.reason == selection.Reason.TOO_MANY_TRAININGS:
-            # With this reason, aggregators of all versions wait without a deadline.
+            # With this reason, the aggregator waits without a deadline.
             member = RosterMember(
                 cluster.name, expected=True, reason=Reason.WAITING_FOR_QUOTA, message=_WAITS_FOR_A_SLOT
             )

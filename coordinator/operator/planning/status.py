@@ -585,7 +585,7 @@ def _each_traceback_once(entries: list[training_api.ClusterStatus]) -> tuple[tra
 
 
 def _first_line(message: str) -> str:
-    """Return a failed app's error with its location, which an older aggregator has only in the traceback."""
+    """Return a failed app's error with its location, which may be only in the traceback."""
     error, *traceback = message.split("\n")
     return sentences.sentence(failures.message(error, traceback).partition("\n")[0])
 

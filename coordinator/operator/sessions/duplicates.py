@@ -34,7 +34,7 @@ class Verdict(enum.Enum):
 class Caller:
     """Describes an agent that asks for a session.
 
-    instance: the name of its process; empty for agents of 0.2.0 and earlier.
+    instance: the name of its process.
     is_duplicate: a hub has told this process that it is one.
     """
 

@@ -42,7 +42,7 @@ SCRATCH = pathlib.PurePosixPath("/tmp")  # noqa: S108
 
 ASSIGNMENT_ANNOTATION = "hanse.dev/gate-assignment"
 """The annotation with the client's assignment. A restarted agent reads it and continues to manage
-the client. An agent of 0.1.0 reads another name, so after a rollback it replaces clients that need the gate.
+the client.
 """
 
 MAXIMUM_NOTE_BYTES = 200 * 1024

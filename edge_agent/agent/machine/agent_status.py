@@ -36,7 +36,7 @@ class AgentStatus(pydantic.BaseModel, serialize_by_alias=True):
     has_left: bool = False
     capabilities: machine_capabilities.Capabilities = pydantic.Field(
         default=machine_capabilities.Capabilities(),
-        alias="abilities",  # the key that earlier versions read and write
+        alias="abilities",  # the key in stored statuses
     )
     rules_problem: str = ""
     dataset_problems: dict[str, str] = {}

@@ -21,7 +21,7 @@ class Capabilities(pydantic.BaseModel, frozen=True):
     gpus: int = 0
     gpu_problem: str = ""
     gpu_finding: tuple[str, str] | None = None
-    """The same as a fault and a next step. An agent of 0.9.0 has only the sentence."""
+    """The same as a fault and a next step. A status that 0.9.0 has stored has only the sentence."""
 
     def restrict(
         self, assignment: assignments.Assignment, decided: decision.Decision, eventual: decision.Decision

@@ -6,10 +6,9 @@ The commands never rewrite a manifest. So its comments stay, and a tool that dep
 from __future__ import annotations
 
 import dataclasses
-import operator
 import pathlib
 import re
-from typing import Annotated, Any
+from typing import Any
 
 import pydantic
 
@@ -33,12 +32,12 @@ class Decisions(pydantic.BaseModel, extra="forbid"):
 
     annotations: approvals and rejections, by policy. An empty text hides an annotation of the manifest.
     policies: those that stop a training or halt the edge, by name.
-    reloads: the latest reload, by the name of an EdgeDataset. Without any, 0.6.0 can read the file.
+    reloads: the latest reload, by the name of an EdgeDataset.
     """
 
     annotations: dict[str, dict[str, str]] = {}
     policies: dict[str, dict[str, Any]] = {}
-    reloads: Annotated[dict[str, str], pydantic.Field(exclude_if=operator.not_)] = {}
+    reloads: dict[str, str] = {}
 
 
 class Unusable(Exception):

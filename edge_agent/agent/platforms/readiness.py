@@ -1,8 +1,8 @@
 """Tells the kubelet whether the agent has a session with the hub.
 
 The agent listens on a port while the session is open. The kubelet's TCP probe costs almost nothing, whereas
-a command that starts Python every five seconds would be most of an idle edge's CPU time. Manifests up to
-0.9.0 have such a command, so the file that it looks for is kept too.
+a command that starts Python every five seconds would be most of an idle edge's CPU time. A Deployment can
+still have such a probe if another field manager owns it, so the file that it looks for is kept too.
 """
 
 from __future__ import annotations

@@ -14,7 +14,7 @@ from federation.telemetry import logs
 _log = logs.get_logger(__name__)
 
 RETRY_SECONDS = 60.0
-"""How long after a failed watch the next one is tried. The Role of 0.9.0 allows none of Deployments."""
+"""How long after a failed watch the next one is tried."""
 
 _KINDS = ("Deployment", "Pod")
 

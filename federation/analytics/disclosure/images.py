@@ -36,7 +36,7 @@ def choose(
 
     folders: for each image, its folder below that of the class. If the owner sets `spec.columns.person`, that
     folder is the person. Otherwise each image counts as one.
-    keeps_rare_classes: the caller sends no name of `list_rare_classes`. The template of 0.5.0 would.
+    keeps_rare_classes: the caller sends no name of `list_rare_classes`.
     """
     persons, names = _to_persons(folders, limits), np.array(classes, str)
     common = names[is_training][~persons[is_training].find_rare(names[is_training])]

@@ -49,7 +49,7 @@ _MOST_SET_APART: Final = 0.25
 
 
 class Cause(enum.IntEnum):
-    """Why an edge stays out. An edge of 0.5.0 always sends the first."""
+    """Why an edge stays out."""
 
     TOO_FEW_PERSONS = 0
     RARE_CLASS = 1

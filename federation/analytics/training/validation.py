@@ -1,8 +1,7 @@
 """The settings `time`, `threshold`, `folds` and `fold` of the table templates. Pure.
 
 Nothing else reads these keys from a run config, and a template imports this module only if one of them is
-set. An app of an earlier release can therefore have a `threshold` with its own meaning, and an edge of an
-earlier release fails on the import instead of holding out rows at random.
+set. An app of an earlier release can therefore have a `threshold` with its own meaning.
 
 The rest of the library finds the settings in `Settings`, and the threshold in the model's `Schema`.
 """

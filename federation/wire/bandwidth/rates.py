@@ -148,7 +148,7 @@ def adapt_options(options: Sequence[tuple[str, Any]], limit: Limit) -> tuple[tup
     """Return the options of a gRPC channel to the hub, adapted to a limit."""
     if not limit:
         return tuple(options)
-    # An older hub sends whole chunks, which a ping may have to wait for. Meanwhile, the relay notices a
+    # The hub may send whole chunks, which a ping may have to wait for. Meanwhile, the relay notices a
     # dead link through TCP's own keepalive.
     backlog_seconds = longest_wait_seconds(limits.CHUNK_BYTES, limit.lowest)
     adapted: dict[str, Any] = {**dict(options), **dict(keepalive.options(20, 10 + backlog_seconds))}

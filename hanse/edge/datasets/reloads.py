@@ -45,7 +45,7 @@ async def reload(edge: access.Edge, name: str) -> Reload:
     def is_reloaded(current: Sequence[client.Object]) -> bool:
         return any(((entry.get("status") or {}).get("reloaded") or "").endswith(mark) for entry in current)
 
-    fault = "the reload is stored, but no agent of 0.7.0 or later has confirmed it"
+    fault = "the reload is stored, but no agent has confirmed it"
     await statuses.wait(edge, is_reloaded, fault)
     return Reload(leaving.trainings_on(chosen), _list_cautions(chosen[0]["spec"]))
 

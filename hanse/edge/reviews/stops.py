@@ -1,7 +1,7 @@
 """Stops one training at an edge, and lets it run again.
 
 A stop is an EdgePolicy of its own, with one rule that denies the training by its name. So it holds for every
-app and against all rules, agents of 0.2.0 obey it, and a GitOps tool that owns the other policies leaves it.
+app and against all rules, and a GitOps tool that owns the other policies leaves it.
 """
 
 from __future__ import annotations

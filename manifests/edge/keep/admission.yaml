@@ -1,5 +1,5 @@
 # While the agent is installed, nobody deletes its namespace, its definitions or the PVC with its audit log.
-# Flux and Argo CD delete what an overlay no longer has, and 0.1.0 had these objects in its `base`. Argo CD applies this
+# Flux and Argo CD delete what an overlay no longer has. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -371,7 +371,7 @@ spec:
   validationActions: [Deny]
 ---
 # While the coordinator is installed, nobody deletes its namespace or definitions: all trainings would go with them.
-# Flux and Argo CD delete what an overlay no longer has, and 0.1.0 had these objects in its `base`. Argo CD applies this
+# Flux and Argo CD delete what an overlay no longer has. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -76,7 +76,7 @@ def test_the_gate_shares_one_volume_with_the_agent() -> None:
     assert not any(path.is_relative_to(shared) for path in (paths.identity, paths.pass_authority))
 
 
-def test_behind_a_proxy_with_an_ip_address_an_older_agent_can_resolve_its_service() -> None:
+def test_behind_a_proxy_with_an_ip_address_the_agent_reaches_only_the_proxy_and_dns() -> None:
     manifests = edge_manifests.agent(invitation("192.0.2.1:443", proxy="http://192.0.2.9:3128"))
     ways = _ways(find(manifests, "NetworkPolicy", "hanse-agent-door"))
     assert ways == [["192.0.2.9/32", 3128], [53, 53], [5353, 5353]]
