@@ -48,7 +48,7 @@ def _delete(path: pathlib.Path) -> None:
 
 
 def _make_writable(directory: pathlib.Path) -> None:
-    """Undo an app's chmod. A mount point that 0.10.0 has left belongs to the container runtime, but it is empty."""
+    """Undo an app's chmod. A leftover mount point belongs to the container runtime, but it is empty."""
     status = directory.lstat()
     if stat.S_ISDIR(status.st_mode) and status.st_uid == os.getuid():
         directory.chmod(stat.S_IRWXU)

@@ -129,7 +129,7 @@ class AgentStatus(StatusModel):
     follows_ca: Annotated[
         bool,
         Doc(
-            "is always true, because every agent renews its certificates immediately when the CA changes.",
+            "is always true: every agent renews its certificates immediately when the CA changes.",
             Change.BY_HUB,
         ),
     ] = False

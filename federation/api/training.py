@@ -831,11 +831,19 @@ class DifferentialPrivacy(ApiModel):
     ] = None
     delta: Annotated[
         meta.Fraction | None,
-        Doc("has no effect, and no edge checks it. A private dataset uses its own delta.", Change.NEVER),
+        Doc(
+            "has no effect, so the `hanse` CLI refuses it in a new training. A private dataset uses its own "
+            "delta.",
+            Change.NEVER,
+        ),
     ] = None
     noise_multiplier: Annotated[
         meta.DecimalText | None,
-        Doc("has no effect. Hanse adds no noise for it, and no edge checks it.", Change.NEVER),
+        Doc(
+            "adds no noise, so the `hanse` CLI refuses it in a new training. Noise comes from the "
+            "spec.privacy of an EdgeDataset.",
+            Change.NEVER,
+        ),
     ] = None
     clipping_norm: Annotated[
         meta.DecimalText | None,

@@ -6,7 +6,7 @@
 4. `hand_over_log` gives the log to the new training.
 
 With `retrainPolicy: OnChange`, the hub itself begins the next run of an ended training, and nothing is
-deleted here. No step needs more than the role hanse-data-scientist, or a hub of this version.
+deleted here. No step needs more than the role hanse-data-scientist.
 """
 
 from __future__ import annotations
@@ -81,7 +81,7 @@ async def _needed(session: Session, manifest: client.Object) -> Restart | None:
     except errors.Invalid:
         # Nothing is ended for a manifest that the hub would refuse anyway.
         unused_name = {"name": f"check-{secrets.token_hex(8)}"}
-        await applying.apply(
+        await applying.apply_as_user(
             session, manifest | {"metadata": manifest["metadata"] | unused_name}, dry_run=True
         )
         is_by_hub = False

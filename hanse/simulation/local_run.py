@@ -21,6 +21,7 @@ from typing import Any
 
 from coordinator.operator import config as coordinator_config
 from coordinator.operator.enrollment import tokens
+from federation.api import noiseless_fields
 from federation.apps.errors import AppError
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
@@ -67,6 +68,7 @@ class LocalRun:
         """Reserve the results and unpack the app. Raises: SimulationError, Refused with the next step."""
         resumes = self.options.resumed is not None
         if not is_checked:
+            self.check_privacy_fields()
             with self._explained():
                 app_environments.lock(self.session, self.plan, on_clusters=self.on_clusters)
         with (
@@ -105,6 +107,12 @@ class LocalRun:
         for assumption in assumptions:
             self.session.note(assumption)
         return private.completed(self.plan, request, self.directory)
+
+    def check_privacy_fields(self) -> None:
+        """Raise SimulationError for fields that suggest noise. A run that has begun with them may resume."""
+        refusal = noiseless_fields.describe_refusal(self.plan.training.spec.privacy.manifest())
+        if refusal and self.options.resumed is None:
+            raise SimulationError(f"{self.plan.title}: {refusal}")
 
     def _check(self, server: str) -> None:
         options = self.options

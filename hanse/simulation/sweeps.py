@@ -153,6 +153,8 @@ class Sweep:
         return [engine.arrange_edges(run.plan, run.options) for run in runs]
 
     def _check(self, directory: Path) -> None:
+        for trial in self.trials:
+            trial.simulation.check_privacy_fields()
         plans = (trial.simulation.plan for trial in self.trials)
         for plan in {plan.app_directory: plan for plan in plans}.values():
             app_environments.lock(self._session, plan)

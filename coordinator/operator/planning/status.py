@@ -27,6 +27,7 @@ from federation.api import (
     ending_words,
     failures,
     meta,
+    noiseless_fields,
     reasons,
     sentences,
     training_ending,
@@ -302,7 +303,7 @@ def _common(phase: Phase, entries: tuple[meta.Condition, ...]) -> list[dict[str,
 def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dict[str, Any]]:
     app = snap.training.app
     problem = app if isinstance(app, snapshot.Problem) else app.trouble
-    verdict = problem or snapshot.Problem(Reason.VALID, "The manifest is valid and the app is readable.")
+    verdict = problem or snapshot.Problem(Reason.VALID, _describe_valid_spec(snap.training.spec))
     ended = plan.stage is desired.Stage.ENDED
     completed = ended and plan.failure is None and not plan.stopped
     reason: str
@@ -352,6 +353,13 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         *_diverged(snap),
         *_tracked(snap),
     ]
+
+
+def _describe_valid_spec(spec: training_api.FederatedTrainingSpec) -> str:
+    message = "The manifest is valid and the app is readable."
+    if spec.privacy.differential_privacy is None:
+        return message
+    return f"{message} {noiseless_fields.describe_effect(spec.privacy.manifest())}".rstrip()
 
 
 def _blocked(plan: desired.DesiredState) -> list[dict[str, Any]]:

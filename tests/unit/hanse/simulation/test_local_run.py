@@ -1,5 +1,6 @@
 """How the faults of a simulation reach its caller."""
 
+import dataclasses
 from pathlib import Path
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from hanse.session.errors import Failed, Refused, SimulationFailed
 from hanse.session.session import Session
 from hanse.simulation import local_run
-from hanse.simulation.local import engine, scenario
+from hanse.simulation.local import checkpoints, engine, scenario
 from tests.process import federations
 
 
@@ -27,3 +28,16 @@ def test_a_fault_during_a_run_is_one_sentence(
     with pytest.raises(want_type) as raised, simulation.prepared(is_checked=True):
         raise fault
     assert str(raised.value) == want
+
+
+def test_field_that_adds_no_noise_is_refused_unless_the_run_resumes(tmp_path: Path) -> None:
+    plan = scenario.read(federations.SimulationFiles(federations.honest(2)).write(tmp_path / "scenario"))
+    plan = scenario.with_settings(plan, ['spec.privacy.differentialPrivacy.noiseMultiplier="1.1"'])
+    options = engine.Options(tmp_path / "results")
+    refusal = pytest.raises(Refused, match=r"no noise would be added for .*\.noiseMultiplier")
+    with refusal, local_run.LocalRun(Session(), plan, options).prepared():
+        pytest.fail("the run was prepared")
+    assert not options.results.exists()
+
+    resumed = dataclasses.replace(options, resumed=checkpoints.Checkpoint.model_construct())
+    local_run.LocalRun(Session(), plan, resumed).check_privacy_fields()

@@ -235,6 +235,25 @@ def test_a_dry_run_applies_nothing(hub: ContextTerminal, monkeypatch: pytest.Mon
     assert [item["kind"] for item in listed["items"]] == ["ConfigMap", "FederatedTraining"]
 
 
+@pytest.mark.parametrize("field", ["noiseMultiplier", "delta"])
+def test_field_that_adds_no_noise_is_refused_only_in_a_new_training(hub: ContextTerminal, field: str) -> None:
+    promise = "spec.privacy.differentialPrivacy"
+    advised = ("apply", str(HOSPITALS), "--no-watch", "--set", f'{promise}.epsilon="3"')
+    with_field = (*advised, "--set", f'{promise}.{field}="0.5"')
+
+    refused = hub.hanse(*with_field)
+    assert refused.exit_code == 2 and f"no noise would be added for {promise}.{field}." in refused.stderr
+    assert "keep the rest of differentialPrivacy" in refused.stderr and "EdgeDataset" in refused.stderr
+    assert hub.get("FederatedTraining", "hospitals") is None and hub.get("ConfigMap", "hospitals-app") is None
+
+    assert hub.hanse(*advised).exit_code == 0
+    stored = hub.get("FederatedTraining", "hospitals")
+    stored["spec"]["privacy"]["differentialPrivacy"][field] = "0.5"
+    hub.do(lambda api: api.patch("FederatedTraining", "hospitals", "cardiology", {"spec": stored["spec"]}))
+    again = hub.hanse(*with_field)
+    assert again.exit_code == 0, again.output
+
+
 def test_one_command_packs_applies_and_watches(hub: ContextTerminal) -> None:
     """Applied again, it leaves what others changed: a suspended training stays suspended."""
     refused = hub.hanse("apply", str(HOSPITALS), "--timeout", "1s")
