@@ -292,18 +292,18 @@ spec:
                       type: integer
                       format: int32
                     followsCa:
-                      description: followsCa is true if the agent renews its certificates immediately when the CA
-                        changes. Populated by the hub.
+                      description: 'followsCa is always true: every agent renews its certificates immediately when
+                        the CA changes. Populated by the hub.'
                       default: false
                       type: boolean
                     processor:
-                      description: processor is the CPU architecture of the edge's clients, such as x86_64. It is
-                        absent if the edge cannot install packages. Populated by the hub.
+                      description: processor is the CPU architecture of the edge's clients, such as x86_64. Populated
+                        by the hub.
                       maxLength: 128
                       type: string
                     python:
-                      description: python is the Python version of the edge's images, such as 3.11. Older agents
-                        do not report it. Populated by the hub.
+                      description: python is the Python version of the edge's images, such as 3.11. Populated by
+                        the hub.
                       maxLength: 256
                       type: string
                     clockOffsetSeconds:

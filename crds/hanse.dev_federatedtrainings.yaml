@@ -1050,16 +1050,16 @@ spec:
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                           type: string
                         delta:
-                          description: delta has no effect, and no edge checks it. A private dataset uses its own
-                            delta. Limited to 11 characters. Cannot be updated, unless the training has ended and
-                            retrainPolicy is OnChange.
+                          description: delta has no effect, so the `hanse` CLI refuses it in a new training. A private
+                            dataset uses its own delta. Limited to 11 characters. Cannot be updated, unless the
+                            training has ended and retrainPolicy is OnChange.
                           maxLength: 11
                           pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                           type: string
                         noiseMultiplier:
-                          description: noiseMultiplier has no effect. Hanse adds no noise for it, and no edge checks
-                            it. Limited to 42 characters. Cannot be updated, unless the training has ended and retrainPolicy
-                            is OnChange.
+                          description: noiseMultiplier adds no noise, so the `hanse` CLI refuses it in a new training.
+                            Noise comes from the spec.privacy of an EdgeDataset. Limited to 42 characters. Cannot
+                            be updated, unless the training has ended and retrainPolicy is OnChange.
                           maxLength: 42
                           pattern: ^[0-9]{1,18}(\.[0-9]{1,18})?([eE][-+]?[0-9]{1,2})?$
                           type: string
@@ -1117,9 +1117,9 @@ spec:
                     encoding:
                       description: 'encoding specifies when arrays of 64 KiB or more are sent as lossless deltas,
                         which does not change the model. Auto measures each link and uses deltas below 500 Mbit/s,
-                        except in simulations. Older clients, and gates with filters, noise or secure aggregation,
-                        always use Plain. Defaults to Auto. Possible values: Auto, Differences, Plain. Updates apply
-                        to processes that start afterwards.'
+                        except in simulations. Gates with filters, noise or secure aggregation always use Plain.
+                        Defaults to Auto. Possible values: Auto, Differences, Plain. Updates apply to processes
+                        that start afterwards.'
                       enum:
                         - Auto
                         - Differences
@@ -1128,9 +1128,9 @@ spec:
                     updatePrecision:
                       description: 'updatePrecision specifies whether clients round float arrays of 64 KiB or more
                         to make their deltas smaller. A value moves by at most 1/32 of the root mean square of its
-                        array''s change. Older clients, and those whose gates filter or add noise, never round.
-                        Defaults to Exact. Possible values: Exact, Rounded. Cannot be updated, unless the training
-                        has ended and retrainPolicy is OnChange.'
+                        array''s change. Clients whose gates filter or add noise, never round. Defaults to Exact.
+                        Possible values: Exact, Rounded. Cannot be updated, unless the training has ended and retrainPolicy
+                        is OnChange.'
                       enum:
                         - Exact
                         - Rounded
