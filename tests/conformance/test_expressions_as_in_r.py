@@ -151,7 +151,7 @@ def test_each_drawn_expression_has_the_value_of_r(tmp_path: Path, seed: int) -> 
 
 
 def test_the_comparison_finds_the_faults_of_release_050(tmp_path: Path) -> None:
-    checkout = earlier_releases.checkout(earlier_releases.WITH_PLANS, tmp_path, "federation")
+    checkout = earlier_releases.checkout(earlier_releases.COMMITS["0.5.0"], tmp_path, "federation")
 
     wrong, refused = compare(tmp_path, checkout, 0, depth=1)
 

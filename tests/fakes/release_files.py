@@ -65,7 +65,7 @@ def build(directory: Path) -> Files:
 
 def build_previous(registry: str) -> Files:
     """Let the version before build its files, except the wheel. They stay in the cache."""
-    commit = earlier_releases.ALL[-1]
+    commit = earlier_releases.PREVIOUS
     directory = cache.directory(os.environ) / "tests" / f"dist-{commit}-{registry.replace('/', '-')}"
     if not directory.exists():
         with cache.new_directory(directory) as partial:

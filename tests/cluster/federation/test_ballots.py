@@ -1,4 +1,4 @@
-"""A service is upgraded from 0.10.0 in the middle of a ballot, and one of its edges stays on 0.10.0.
+"""A service is upgraded in the middle of a ballot, and one of its edges stays on the version before.
 
 The tests are the steps of one story. The owners' data make the hub's stored metric misleading, so only the
 edges can tell a bad model from a good one.
@@ -39,7 +39,7 @@ BAD_VERSION = "1-3"
 def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterator[Clusters]:
     name = f"ballots-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    source = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path_factory.mktemp("earlier"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path_factory.mktemp("earlier"))
     try:
         lab.down(cluster.print_step)
         lab.up(interface.LabSpec(name, EDGES, cluster.MINOR), cluster.print_step)
@@ -100,14 +100,26 @@ def test_an_upgrade_continues_an_open_ballot_and_changes_no_pod(clusters: Cluste
     await_service(clusters, lambda status: of_cluster(status, OLDER)["state"] == "NotConnected")
     clusters.kubectl(HUB, *pause, json.dumps({"spec": {"model": {"version": None}}}))
     before = await_service(
-        clusters, lambda status: status.get("versions") == f"1-2 (the hub, {UPGRADED}), 1 ({OLDER})"
+        clusters,
+        lambda status: (
+            "awaitedUntil" in of_cluster(status, OLDER)
+            and of_cluster(status, UPGRADED).get("verdicts") == {f"{NAME}.1-2": "Passed"}
+        ),
     )
     assert before["accepted"]["version"] == "1"
 
     asyncio.run(federation.Federation(clusters.lab, print).install_hub())
     trainings.hanse("join", "--apply", kubeconfig=clusters.lab.kubeconfig(UPGRADED))
     clusters.kubectl(UPGRADED, "rollout", "status", "deploy/hanse-agent", "-n", "hanse")
-    after = await_service(clusters, lambda status: "awaitedUntil" in of_cluster(status, OLDER))
+    # A new coordinator restarts the wait, so another deadline shows that it has written the status.
+    deadlines = (None, of_cluster(before, OLDER)["awaitedUntil"])
+    after = await_service(
+        clusters,
+        lambda status: (
+            of_cluster(status, OLDER).get("awaitedUntil") not in deadlines
+            and of_cluster(status, UPGRADED).get("verdicts") == of_cluster(before, UPGRADED)["verdicts"]
+        ),
+    )
     assert (after["versions"], after["accepted"]["version"]) == (before["versions"], "1")
 
     clusters.kubectl(OLDER, "scale", "deploy/hanse-agent", "-n", "hanse", "--replicas=1")

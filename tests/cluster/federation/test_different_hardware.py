@@ -1,4 +1,4 @@
-"""One training has an edge with two ranks and devices, and an edge of 0.8.0 without either."""
+"""One training has an edge with two ranks and devices, and an edge of the version before without either."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def unjoined(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
 
 
 def join_older_edge(clusters: Clusters, directory: Path) -> None:
-    source = earlier_releases.checkout(earlier_releases.WITH_RANKS, directory)
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, directory)
 
     def run(*arguments: str) -> str:
         variables = os.environ | {"PYTHONPATH": str(source)}
@@ -158,7 +158,8 @@ def train_with_faults(clusters: Clusters) -> None:
     )
     large, older = read_container(clusters, LARGE), read_container(clusters, OLDER)
     assert large["resources"]["limits"][DEVICE] == "2"
-    assert older["image"].endswith(":0.8.0") and DEVICE not in older["resources"].get("limits", {})
+    assert older["image"].endswith(f":{earlier_releases.PREVIOUS_VERSION}")
+    assert DEVICE not in older["resources"].get("limits", {})
     killing.kill_in_pod(clusters, LARGE, "hanse", CLIENTS, "--several-processes")
     clusters.release(NAME, [LARGE])
     status = clusters.ended(NAME)

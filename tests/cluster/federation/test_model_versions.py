@@ -1,6 +1,6 @@
 """A version gives the same answer everywhere: after an upgrade, at a late edge, and at one that is offline.
 
-The tests are the steps of one story, on a federation that begins with 0.8.0.
+The tests are the steps of one story, on a federation that begins with the version before.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def load(arrays, run_config):
 def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterator[Clusters]:
     name = f"versions-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    source = earlier_releases.checkout(earlier_releases.WITH_RANKS, tmp_path_factory.mktemp("earlier"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path_factory.mktemp("earlier"))
     try:
         lab.down(cluster.print_step)
         lab.up(interface.LabSpec(name, EDGES, cluster.MINOR), cluster.print_step)
@@ -106,7 +106,7 @@ def pin(clusters: Clusters, version: str | None) -> None:
     clusters.kubectl(HUB, "patch", "modelservice", NAME, "-n", NAMESPACE, "--type=merge", "-p", change)
 
 
-def test_an_upgrade_corrects_a_wrong_copy_and_loses_no_request(clusters: Clusters) -> None:
+def test_an_upgrade_keeps_the_served_version_and_loses_no_request(clusters: Clusters) -> None:
     offer(clusters, FIRST)
     app = {"client_app": CLIENT_APP, "server_app": SERVER_APP, "pyproject": PYPROJECT}
     clusters.train(
@@ -122,8 +122,7 @@ def test_an_upgrade_corrects_a_wrong_copy_and_loses_no_request(clusters: Cluster
     await_status(clusters, "KeptOlderVersion", "2", (FIRST, SECOND))
     for place in (HUB, FIRST, SECOND):
         start_requests(clusters, place)
-    await_answer(clusters, "2 2.0", HUB, FIRST)
-    await_answer(clusters, "2 0.5", SECOND)
+    await_answer(clusters, "2 2.0", HUB, FIRST, SECOND)
 
     clusters.lab.load([images.together(images.build(engine.TARGETS, print))], (HUB, *EDGES))
     installer = federation.Federation(clusters.lab, print)

@@ -1,6 +1,6 @@
 """The example CronJob retrains through drift, a bad model, a re-created service and a failed run.
 
-The tests are the steps of one story, on a federation in which one edge runs 0.9.0.
+The tests are the steps of one story, on a federation in which one edge runs the version before.
 """
 
 from __future__ import annotations
@@ -49,7 +49,7 @@ asyncio.run(federation.Federation(lab, print).join(edge))
 def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterator[Clusters]:
     name = f"nightly-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    source = earlier_releases.checkout(earlier_releases.WITH_VERSIONS, tmp_path_factory.mktemp("earlier"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path_factory.mktemp("earlier"))
     try:
         lab.down(cluster.print_step)
         lab.up(interface.LabSpec(name, EDGES, cluster.MINOR), cluster.print_step)
@@ -157,7 +157,7 @@ def test_a_baseline_with_other_code_is_compared_without_another_download(cluster
 
     clusters.change(NAME, {"spec": {"app": {"runConfig": {"scale": 2.0}}}})
     (evaluation,) = eventually(list_evaluations_without_weights, "the baseline's evaluation")
-    assert evaluation["spec"]["clusters"]["selector"]["matchExpressions"][0]["values"] == [CURRENT]
+    assert evaluation["spec"]["clusters"]["selector"]["matchExpressions"][0]["values"] == list(EDGES)
     versions.await_answer(clusters, "2-5 12.0", *PLACES)
     versions.await_status(clusters, "Serving", "2-5", EDGES)
     versions.check_no_failure(clusters, *PLACES)

@@ -17,7 +17,7 @@ from hanse.lab import choose
 from hanse.simulation.clusters import federation
 from tests.cluster.federation import conftest, trainings
 from tests.cluster.federation.owner_commands import EDGE, LOAD_IMAGES, run_hanse
-from tests.cluster.federation.trainings import HUB, Clusters, eventually
+from tests.cluster.federation.trainings import HUB, Clusters
 from tests.fakes import earlier_releases, resources
 from tests.process import federations
 
@@ -123,22 +123,13 @@ def test_an_app_sees_only_its_folder_also_after_a_rollback(clusters: Clusters, t
         offer("line-a")
         assert clusters.ended("line")["phase"] == "Completed"
 
-        older = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path)
+        older = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path)
         load = [sys.executable, "-c", LOAD_IMAGES, clusters.lab.name, EDGE]
         subprocess.run(load, cwd=older, env=os.environ | {"PYTHONPATH": str(older)}, check=True)
         for _ in range(2):
             rolled_back = run_hanse(clusters, "join", "--apply", source=older)
             assert rolled_back.returncode == 0, rolled_back.stderr
-        assert "with Hanse 0.10.0" in rolled_back.stderr
+        assert f"with Hanse {earlier_releases.PREVIOUS_VERSION}" in rolled_back.stderr
 
-        def is_invalid() -> bool:
-            (dataset,) = clusters.get(EDGE, "edgedatasets", "hanse")
-            reason = trainings.condition(dataset["status"], "Available")["reason"]
-            return (dataset["spec"]["volume"], reason) == ({}, "InvalidSpec")
-
-        eventually(is_invalid, "a dataset without a volume")
         clusters.train("line", client_app=LOOKS_AROUND)
-        status = clusters.until("line", lambda status: bool(trainings.of_cluster(status, EDGE).get("reason")))
-        assert trainings.of_cluster(status, EDGE)["reason"] == "DatasetNotOffered", status
-        jobs = clusters.get(EDGE, "jobs", "hanse", "-l", "hanse.dev/training=line")
-        assert not [job for job in jobs if job["status"].get("active")]
+        assert clusters.ended("line")["phase"] == "Completed"

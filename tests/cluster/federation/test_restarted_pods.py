@@ -81,7 +81,7 @@ UNDISTURBED = [1 + 2 + 3] * 2
 def clusters(machine: choose.Machine, kubectl: Path, tmp_path_factory) -> Iterator[Clusters]:
     name = f"restarts-{cluster.CHECKOUT}"
     lab = choose.lab(name)
-    source = earlier_releases.checkout(earlier_releases.WITH_BALLOTS, tmp_path_factory.mktemp("earlier"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path_factory.mktemp("earlier"))
     try:
         lab.down(cluster.print_step)
         lab.up(interface.LabSpec(name, (EDGE,), cluster.MINOR), cluster.print_step)
@@ -130,7 +130,7 @@ def assert_undisturbed(clusters: Clusters, name: str, directory: Path) -> None:
     assert safetensors.numpy.load_file(directory / name / "model.safetensors")["0"].tolist() == UNDISTURBED
 
 
-def test_a_script_that_began_on_0110_continues_after_the_upgrade(clusters: Clusters, tmp_path: Path) -> None:
+def test_a_script_that_began_on_the_version_before_continues(clusters: Clusters, tmp_path: Path) -> None:
     with clusters.logs_after_a_failure():
         start_script(clusters, "earlier", overwrites=False)
         await_stop(clusters, "earlier", 1)

@@ -176,13 +176,12 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(
 ) -> None:
     guest = new_guest(place, archive, *service_guests.shared_directories())
     guest.variables["UV_CACHE_DIR"] = str(service_guests.uv_cache())
-    source = earlier_releases.checkout(earlier_releases.WITH_STUDIES, guest.path("/srv"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, guest.path("/srv"))
     guest.path("/srv/build.py").write_text(AS_AFTER_PIPX)
     with guest.booted():
         guest.run("sudo apt-get install -y --no-install-recommends python3")
         guest.run(f"sudo env PYTHONPATH=/srv/{source.name} {sys.executable} -P /srv/build.py")
     (first,) = guest.path("/opt/hanse").iterdir()
-    assert not list(first.glob("lib/*/site-packages/hanse/machine/apparmor.py"))
     # The service's copy stands in for pipx's here, which also has the locks.
     shutil.copytree(source / "requirements", next(first.glob("lib/*/*/hanse/_bundled")) / "requirements")
     earlier = f"/opt/hanse/{first.name}/bin/hanse"

@@ -319,7 +319,7 @@ def uninstall_beside_a_client(federation: Federation) -> None:
 
 @pytest.fixture
 def old(dist: release_files.Files, tmp_path: Path) -> Release:
-    source = earlier_releases.checkout(earlier_releases.ALL[-1], tmp_path)
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path)
     command = ("env", f"PYTHONPATH={source}", sys.executable, "-P", "-m", "hanse.cli.main")
     return Release(release_files.build_previous(dist.registry), command)
 

@@ -1,21 +1,17 @@
 """A folder of a PVC on a real API server: what the owner and the hub learn, and what a rollback does."""
 
-import asyncio
 import types
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
-import yaml
 
-from edge_agent.agent.owner import owner_objects
 from federation.kube import errors
 from federation.runtime import interface
 from hanse.doctor import dataset_checks
 from hanse.edge import access
 from hanse.edge.reviews import approvals
 from hanse.session.session import Session
-from tests.fakes import controlplane, earlier_releases, kubernetes_edge, resources
+from tests.fakes import controlplane, kubernetes_edge, resources
 
 pytestmark = pytest.mark.controlplane
 hub, cluster, agent = kubernetes_edge.hub, kubernetes_edge.cluster, kubernetes_edge.agent
@@ -60,9 +56,7 @@ async def test_a_folder_that_the_kubelet_cannot_create_makes_the_dataset_unavail
         assert "folder missing or empty" in unavailable["message"]
 
 
-async def test_a_folder_is_reviewed_checked_and_invalid_after_a_rollback(
-    cluster, agent, tmp_path: Path
-) -> None:
+async def test_a_folder_is_reviewed_and_checked(cluster, agent) -> None:
     api, namespace = cluster.api, cluster.namespace
     await api.apply(resources.claim("plant", namespace))
     for path in ("lines/../..", "lines/b/", "/lines", "lines//b", "lines/b\n"):
@@ -104,12 +98,3 @@ async def test_a_folder_is_reviewed_checked_and_invalid_after_a_rollback(
     installation = types.SimpleNamespace(api=api, namespace=namespace)
     skipped = [item.text async for item in dataset_checks.folders(installation) if item.result == "skipped"]
     assert [text.partition(":")[0] for text in skipped] == ['dataset "heart-disease"', 'dataset "other"']
-
-    older = earlier_releases.checkout(earlier_releases.WITH_TRIALS, tmp_path, "crds")
-    for _ in range(2):
-        await controlplane.define(
-            api, [yaml.safe_load(path.read_text()) for path in older.glob("crds/hanse.*")]
-        )
-    while (pruned := await api.get("EdgeDataset", "heart", namespace))["spec"]["volume"]:  # noqa: ASYNC110
-        await asyncio.sleep(0.1)
-    assert "give exactly one of" in owner_objects.read([pruned], []).unreadable["EdgeDataset heart"]

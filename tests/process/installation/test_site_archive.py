@@ -92,7 +92,7 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(place: Path, 
     guest = services.with_this_hanse(place)
     guest.path("/usr/local/bin/hanse").unlink()
     shutil.copy(archive, guest.path(f"/home/{guests.OWNER}/site.run"))
-    source = earlier_releases.checkout(earlier_releases.WITH_STUDIES, guest.path("/srv"))
+    source = earlier_releases.checkout(earlier_releases.PREVIOUS, guest.path("/srv"))
     earlier = f"env PYTHONPATH=/srv/{source.name} {sys.executable} -P -m hanse.cli.main"
     private = write_private_training(place / "private", guest)
     held = sites.write_training(place / "scenario", rounds=3, hold=2)
@@ -101,7 +101,6 @@ def test_it_upgrades_a_machine_that_joined_with_an_earlier_release(place: Path, 
         with guest.booted():
             guest.run(f"sudo {earlier} join --machine {hub.invitation()}")
             (first,) = guest.path("/opt/hanse").iterdir()
-            assert not list(first.glob("lib/*/site-packages/hanse/machine/apparmor.py"))
             approve(guest, earlier)
             services.held(guest)
             guest.run("sudo cp /srv/visits.yaml /etc/hanse/resources")

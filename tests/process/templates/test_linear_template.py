@@ -230,9 +230,9 @@ def test_a_killed_aggregator_goes_on_from_a_snapshot(
 
 
 @pytest.mark.full
-@pytest.mark.promise("A project of an earlier template keeps running, and its report warns of its split")
-def test_a_project_of_release_030_runs_and_its_report_warns(tmp_path: Path) -> None:
-    old = earlier_releases.checkout(earlier_releases.WITH_PACKAGES, tmp_path)
+@pytest.mark.promise("A project from the template of the version before keeps running")
+def test_a_project_of_the_version_before_runs(tmp_path: Path) -> None:
+    old = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path)
     words = ["new", str(tmp_path / "study"), "--template", "sklearn"]
     subprocess.run([sys.executable, "-m", "hanse.cli.main", *words], cwd=old, check=True)
     linear_model.put_into(tmp_path / "study/app")
@@ -240,7 +240,7 @@ def test_a_project_of_release_030_runs_and_its_report_warns(tmp_path: Path) -> N
     results, card = simulate(tmp_path, tmp_path / "study", "--set", "spec.app.runConfig.num-server-rounds=2")
 
     assert card["metrics"][-1]["values"]["accuracy"] > 0.6
-    assert "holds out rows by a hash of their content" in report(results, alone=False)[1]
+    assert card["sha256"] in report(results, alone=False)[1]
 
 
 @pytest.mark.full

@@ -1,15 +1,12 @@
 """Only an explicit lock gives an app a newer Flower, and only one that passes the self-test."""
 
-import subprocess
-import sys
-
 import pytest
 
 from federation.apps import bundle
 from federation.apps import lock as locks
 from hanse.apps import host_conflicts, locking, on_clusters
 from hanse.session.errors import Refused
-from tests.fakes import earlier_releases, other_flowers, resources
+from tests.fakes import other_flowers, resources
 from tests.unit.hanse.apps import locked_apps
 from tests.unit.hanse.apps.locked_apps import IMAGES, write_app
 
@@ -36,11 +33,6 @@ def test_an_explicit_lock_brings_flower_for_as_long_as_the_app_requires_it(
     assert not list(host_conflicts.describe_newer_flower(app, "1.42.0"))
     _, training = on_clusters.training(resources.training("a", "b"), bundle.pack(app), locking.check(app))
     assert training["spec"]["app"]["flower"] == "1.99.0.dev1"
-
-    older = earlier_releases.checkout(earlier_releases.WITH_VERSIONS, tmp_path, "federation")
-    read = f"import pathlib; from federation.apps import lock; lock.of_directory(pathlib.Path({str(app)!r}))"
-    refused = subprocess.run([sys.executable, "-c", read], cwd=older, capture_output=True, text=True)
-    assert "another version of Hanse wrote it" in refused.stderr
 
     write_app(tmp_path, "flwr-nightly>=1.99.0.dev0", "curves")
     locking.ensure(session, app, IMAGES)
