@@ -1,4 +1,4 @@
-"""Migrates the status of a FederatedTraining that an earlier release has stored. Pure.
+"""Reads the ending from a status of a FederatedTraining that an earlier release has stored. Pure.
 
 `training.read_status` applies it, so all other code knows only today's format. Up to 0.8.0, a status had no
 `ending`, and its parts are read from the last message. Do not change these texts together with a message.
@@ -7,14 +7,9 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
 
 from federation.api import older_wording
-from federation.api.reasons import TrainingPhase
 from federation.api.training_ending import Ending, EndingNotice, NoticeReason, build_notice
-
-if TYPE_CHECKING:
-    from federation.api.training import FederatedTrainingStatus
 
 _NOTICES = {
     NoticeReason.NOT_EXACT: (
@@ -42,20 +37,8 @@ _ADVICE = tuple(
 )
 
 
-def migrate(status: FederatedTrainingStatus) -> FederatedTrainingStatus:
-    """Return the status in today's format. One that is in that format is returned as it is."""
-    if status.ending is None and status.phase in (TrainingPhase.COMPLETED, TrainingPhase.FAILED):
-        last_message = status.condition(status.phase).message.partition("\n")[0]
-        if last_message:
-            status = status.model_copy(update={"ending": _read_ending(last_message)})
-    counters = status.round
-    if counters is not None and counters.total and counters.total < counters.current:
-        # An app with its own loop has run more rounds than its run config states.
-        status = status.model_copy(update={"round": counters.model_copy(update={"total": None})})
-    return status
-
-
-def _read_ending(line: str) -> Ending:
+def read_ending(line: str) -> Ending:
+    """Return the parts of a last message: `CAUSE; REMEDY, then delete the training…`."""
     notices = []
     if divergence := _DIVERGENCE.search(line):
         reason = NoticeReason.LOSS_DIVERGED if divergence[2] else NoticeReason.ARRAYS_DIVERGED

@@ -1561,7 +1561,19 @@ def read_status(stored: object) -> FederatedTrainingStatus:
         status = FederatedTrainingStatus.model_validate(stored or {}, by_name=False)
     except ValidationError:
         return FederatedTrainingStatus()
-    return older_statuses.migrate(status)
+    return _migrate(status)
+
+
+def _migrate(status: FederatedTrainingStatus) -> FederatedTrainingStatus:
+    if status.ending is None and status.phase in (TrainingPhase.COMPLETED, TrainingPhase.FAILED):
+        last_message = status.condition(status.phase).message.partition("\n")[0]
+        if last_message:
+            status = status.model_copy(update={"ending": older_statuses.read_ending(last_message)})
+    counters = status.round
+    if counters is not None and counters.total and counters.total < counters.current:
+        # An app with its own loop has run more rounds than its run config states.
+        status = status.model_copy(update={"round": counters.model_copy(update={"total": None})})
+    return status
 
 
 class FederatedTraining(meta.Resource):

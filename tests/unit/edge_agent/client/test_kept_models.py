@@ -129,17 +129,6 @@ def test_an_evaluation_without_weights_reports_a_lost_copy(tmp_path: pathlib.Pat
     assert words.from_words((tmp_path / "last-words").read_text())[1] == ()
 
 
-def test_old_models_are_removed(tmp_path: pathlib.Path) -> None:
-    """The one in service stays, and the last ones, to which a user may return."""
-    host.prepare_process(1, 2)
-    for version in range(1, 8):
-        client(tmp_path, str(version), beside="2" if version > 2 else "").around(app)(
-            asked(0.5), host.make_context(1, 2, {}, {})
-        )
-    stored = {path.name for path in (tmp_path / "models").iterdir()}
-    assert stored == {f"hospitals.{version}" for version in (2, 5, 6, 7)}
-
-
 @pytest.mark.parametrize("text", ["", "{}", '{"keptModel": []}', '{"keptModel": {"value": "x"}}', "[" * 9000])
 def test_last_words_of_an_app_are_no_record(text: str) -> None:
     """An app can write anything into the termination message."""

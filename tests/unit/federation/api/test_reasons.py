@@ -41,4 +41,5 @@ def test_every_word_is_said_somewhere() -> None:
         if isinstance(word, str)
     }
     words = [member for enum in reasons.VOCABULARY for member in enum]
-    assert [word for word in words if not {word.name, word.value} & used_words] == []
+    only_in_stored_data = [reasons.Abstention.OLDER_AGENT]
+    assert [word for word in words if not {word.name, word.value} & used_words] == only_in_stored_data

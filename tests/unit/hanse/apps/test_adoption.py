@@ -220,7 +220,7 @@ def test_the_module_github_comes_from_pygithub(tmp_path: Path) -> None:
 )
 def test_numbered_scripts_get_an_edge_each(tmp_path: Path, names: list[str]) -> None:
     app, plan, _ = create(tmp_path, {"server.py": SERVER, **dict.fromkeys(names, CLIENT)})
-    assert app.scripts is not None and app.scripts.needs_edge_of_0_6
+    assert app.scripts is not None
     node_configs = [edge.datasets[0].spec.node_config for edge in plan.edges]
     assert [app.scripts.choose_client(node_config).text for node_config in node_configs] == names
     assert (

@@ -41,7 +41,8 @@ def terminal(run: Path, stored: dict[str, Any]) -> str:
 
 def test_a_failed_run_has_its_error_line_and_next_step_once(tmp_path: Path) -> None:
     message = (
-        f"Correct it, then {ending_words.restart_on_hub('lab/ward')}.\nbonn, kiel: ward/task.py:9: {ERROR}"
+        f"No cluster has replied; correct the app, then {ending_words.restart_on_hub('lab/ward')}.\n"
+        f"bonn, kiel: ward/task.py:9: {ERROR}"
     )
     condition = {"type": "Failed", "status": "True", "reason": "ClientAppFailed", "message": message}
 

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import batches, events, instructions, transitions
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import reasons, training
+from federation.api import ending_words, reasons, training
 from tests.fakes.round_machines import OK, RULES, machine_of, only, push, reply
 
 BAD = events.Refused("NotFinite", "array a is nan")
@@ -27,7 +27,8 @@ def messages_of(output):
 
 
 def describe(failure: instructions.FailTraining) -> str:
-    return final_report.build(failure.reason, failure.message, remedy=failure.remedy).render("start again")
+    finished = final_report.build(failure.reason, failure.message, remedy=failure.remedy)
+    return ending_words.render(finished.ending, "start again")
 
 
 def test_a_round_goes_to_all_and_its_status_names_who_is_waited_for():

@@ -34,7 +34,7 @@ async def test_an_end_keeps_its_unknown_parts_when_it_is_written_again(scene: Sc
     status = await scene.status()
     ready, *conditions = status["conditions"]
     assert ready["type"] == "Ready"
-    assert status | {"conditions": conditions} == ended
+    assert status | {"conditions": conditions} == ended | {"ending": {"cause": "Done.", "notices": []}}
 
 
 async def test_a_suspended_training_keeps_the_unknown_parts_of_its_figures(scene: Scene) -> None:

@@ -185,7 +185,8 @@ def test_rounds_that_were_raised_too_late() -> None:
 
 @pytest.mark.parametrize("total", [20, 0], ids=["the strategy's total", "only the manifest's"])
 def test_app_that_returns_early_does_not_claim_all_rounds(total: int) -> None:
-    done = dataclasses.replace(ALL_ROUNDS_DONE, cause="All 7 rounds are done. Round 2 changed nothing.")
+    done = dataclasses.replace(ALL_ROUNDS_DONE, cause="All 7 rounds are done.")
+    done = done.with_sentences("Round 2 changed nothing.")
     aggregator = dataclasses.replace(
         UP, progress=dataclasses.replace(BUSY, rounds_total=total, finished=done)
     )

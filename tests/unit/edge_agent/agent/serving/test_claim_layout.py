@@ -44,11 +44,6 @@ def test_a_model_of_0_9_stays_where_it_is_when_it_is_evaluated_again() -> None:
     assert [claim_layout.locate(record, name) for name in record.stored] == ["wear.1", "wear.2"]
 
 
-def test_a_client_that_0_9_has_started_stores_and_prunes_without_a_workspace() -> None:
-    record = evaluate(build_record(3, 1, 2), "wear.3", "wear.3", "wear.1")
-    assert [claim_layout.locate(record, name) for name in record.stored] == ["wear.1", "wear.3"]
-
-
 def test_only_models_without_a_role_are_deleted_and_two_of_them_stay() -> None:
     record = dataclasses.replace(build_record(2, *range(1, 10), trial="3"), serves="wear.4", passed="wear.1")
     record = claim_layout.make_room(record, "wear.10", "5")

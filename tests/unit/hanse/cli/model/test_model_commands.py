@@ -62,7 +62,8 @@ def test_list_and_describe(here: Path) -> None:
     assert "heart-2: round 2 of 3\n" in printed
     assert f"lab/base, round 4 (sha256 {'ef' * 32})" in printed
     assert "Its auc is the largest of 3 evaluated rounds." in printed
-    assert json.loads(invoke("describe", "hanse-runs/heart-1", "-o", "json").stdout) == card(0.7, 0.1)
+    migrated = card(0.7, 0.1, kept_metrics={"Evaluate": {"metrics": {"auc": 0.7}}})
+    assert json.loads(invoke("describe", "hanse-runs/heart-1", "-o", "json").stdout) == migrated
 
 
 def test_rounds_and_models_find_the_same_simulation(here: Path) -> None:
