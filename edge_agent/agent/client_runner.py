@@ -30,6 +30,7 @@ from edge_agent.agent.clients import (
     app_environments,
     client_workloads,
     private_settings,
+    setups,
     state_directories,
 )
 from edge_agent.agent.datasets import offers
@@ -60,6 +61,11 @@ earlier.
 _ILLEGAL_INSTRUCTION = (
     "It ran an instruction that the node's CPU does not have, such as AVX. Ask the edge's owner to check the "
     "node's CPU type, which a virtual machine may restrict, or use packages that are built for it."
+)
+
+_OLDER_IMAGE = (
+    "Its image has a Hanse before 0.13.0, which lets undeclared records and the text of errors leave the "
+    "edge. Rebuild the image in spec.client.image on the current client image."
 )
 
 _TEMPORARY_ERRORS = (interface.RuntimeUnavailable, interface.WorkloadNotStarted)
@@ -139,6 +145,8 @@ class ClientRunner:
         _log.info("client found running", uid=existing.assignment.uid, name=existing.name)
         self._track(existing.name, existing.assignment)
         self._credentials.take_over(existing.assignment)
+        if setups.UNDECLARED_RECORDS not in existing.setup:  # an agent of 0.12.0 has started it
+            self._backend.gate.revisions.note_earlier_pod(existing.assignment)
         decided = self._decider.decide(existing.assignment)
         is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
         self._enqueue(events.ClientFound(existing.assignment, is_filtered, existing.setup))
@@ -400,6 +408,8 @@ class ClientRunner:
             cause = client_config.DEVICE_FAILURE
         elif not cause and (event.signal == "SIGILL" or event.exit_code == 128 + signal.SIGILL):
             cause = _ILLEGAL_INSTRUCTION
+        elif not cause and _has_rejected_reply_check(event):
+            cause = _OLDER_IMAGE
         detail, reason = f"the client {how}" + (f": {cause}" if cause else ""), _parse_reason(event.reason)
         if loss := client_config.STATE_LOSSES.get(event.exit_code or 0):
             detail, reason = sentences.sentence(event.message or loss), reasons.ClusterReason.STATE_LOST
@@ -414,6 +424,12 @@ class ClientRunner:
                 is_rehearsal=event.exit_code == client_config.REHEARSED,
             )
         )
+
+
+def _has_rejected_reply_check(event: interface.Exited) -> bool:
+    """Whether argparse has ended the client, which it does before the app is loaded."""
+    complaint = f"unrecognized arguments: {client_config.CHECKS_REPLIES}"
+    return event.exit_code == 2 and any(complaint in line for line in event.log_tail)
 
 
 def _explain_delay(error: Exception) -> tuple[reasons.ClusterReason, str]:

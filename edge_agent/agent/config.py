@@ -169,7 +169,7 @@ class AgentConfig(pydantic.BaseModel):
     keeps_earlier_clients: bool = False
     """Whether the state of an earlier agent's client processes stays until the hub assigns their training."""
     is_simulated: bool = False
-    """Without Kubernetes: whether the hub may read apps' output, and why a dataset cannot be divided."""
+    """Set by simulations: the hub may read apps' output and errors, and undeclared records leave."""
     kept_state_days: Annotated[float, pydantic.Field(ge=0, le=3650)] = DEFAULT_KEPT_STATE_DAYS
     """How long the clients' saved state stays after a training has failed, so that it can be continued. If
     you set it on a cluster, it also limits how long the state stays after the certificate has expired."""

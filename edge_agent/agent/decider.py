@@ -110,7 +110,10 @@ class Decider:
         except revisions.DamagedRecord as error:
             return decision.Waiting(reasons.ClusterReason.DATASET_UNAVAILABLE, decided.rule, None, str(error))
         setup = {**setup, **setups.of_revision(revision.number, revision.digest)}
-        return dataclasses.replace(decided, setup=setup, data_revision=revision.number)
+        is_unchecked = revision.unchecked_code == revisions.digest_code(assignment)
+        return dataclasses.replace(
+            decided, setup=setup, data_revision=revision.number, is_unchecked=is_unchecked
+        )
 
     def build_request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
         return decision.read_request(

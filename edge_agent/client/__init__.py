@@ -4,7 +4,8 @@ A message passes through these modules in order:
 
 1. `link` receives it from the aggregator, on a separate thread.
 2. `message_handler` checks whether an earlier process has already answered it.
-3. `worker` calls the ClientApp on the main thread.
+3. `worker` calls the ClientApp on the main thread. `error_texts` and `reply_check` keep accidents out of
+   its reply.
 4. `saved_generators` saves the app's random generators, and `saved_state` the reply and the app's state, so
    that a crash loses none of them. `directory_sync` syncs the files that the app has changed.
 5. `link` sends the reply until the aggregator confirms it.

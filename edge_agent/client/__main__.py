@@ -19,6 +19,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(prog="python -m edge_agent.client", description=__doc__)
     parser.add_argument("--config", type=Path, required=True, help="the client's configuration (JSON)")
     parser.add_argument("--several-processes", action="store_true", help="fail if this version has no ranks")
+    parser.add_argument("--checks-replies", action="store_true", help="fail if this version checks none")
     if "LOCAL_RANK" in os.environ and not sys.argv[1:]:
         sys.exit(app_launchers.RELAUNCH_REFUSAL)
     arguments = parser.parse_args()

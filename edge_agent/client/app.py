@@ -29,6 +29,7 @@ from edge_agent.client import (
     loading,
     message_handler,
     network,
+    reply_check,
     results,
     saved_state,
     shutdown,
@@ -160,7 +161,12 @@ class Client:
         app = _adapt(loaded.app, config)
         if loaded.script_variables is not None:
             app = restarts.keep_state(app, loaded, exchange, config.data_revision)
-        app = watchdog.around(device_errors.guard(kept_models.for_services(app, config)))
+        check = reply_check.ReplyCheck(
+            config.undeclared_records,
+            loaded.declared_records,
+            is_in_image=loading.locate_directory(config) is None,
+        )
+        app = watchdog.around(check.around(device_errors.guard(kept_models.for_services(app, config))))
         if ranks is None:
             app = app_launchers.guard(app, loading.locate_directory(config))
         else:

@@ -5,6 +5,7 @@ It contains paths and identities, but no tensors, keys or policies.
 
 from __future__ import annotations
 
+import enum
 import pathlib
 
 import pydantic
@@ -16,6 +17,9 @@ Scalar = bool | int | float | str
 
 SEVERAL_PROCESSES = "--several-processes"
 """This option ends a client of an older image, which would ignore `ClientConfig.processes`."""
+
+CHECKS_REPLIES = "--checks-replies"
+"""This option ends a client of an older image, which would send undeclared records and the text of errors."""
 
 REPLACED = 75
 """The exit status of a client whose session another client with the same identity took over. The other client
@@ -50,6 +54,19 @@ def describe_hang(duration: str) -> str:
         f"its app has worked on one message {duration}, and the round is over. "
         "If it is only slow, raise spec.round.deadlineSeconds."
     )
+
+
+class UndeclaredRecords(enum.StrEnum):
+    """What a client does if a reply has more than the model, single numbers and its app's `sends`."""
+
+    REFUSE = "refuse"
+    """It sends an error instead, which ends the training."""
+    OMIT = "omit"
+    """It sends the rest of the reply, because a stored version's app cannot be changed."""
+    NOTE = "note"
+    """It sends the reply, and logs the missing declaration for a simulation's summary."""
+    PASS = "pass"  # noqa: S105
+    """It does not check: the gate filters the replies, or an agent of 0.12.0 has allowed the training."""
 
 
 class KeptModel(pydantic.BaseModel):
@@ -138,6 +155,8 @@ class ClientConfig(pydantic.BaseModel):
     """Set if the client evaluates a model for a model service."""
     sends_error_text: bool = False
     """Whether the text of the app's errors may leave. An agent of 0.12.0 does not say, so it stays."""
+    undeclared_records: UndeclaredRecords = UndeclaredRecords.PASS
+    """An agent of 0.12.0 does not say. Its trainings must continue after their image is rebuilt."""
     log_level: LogLevel = "INFO"
 
     @property

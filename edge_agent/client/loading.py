@@ -8,12 +8,13 @@ import os
 import pathlib
 import secrets
 import shutil
+import sys
 
 from flwr.clientapp import ClientApp
 
 from edge_agent.client import config as client_config
 from federation.api import failures
-from federation.apps import bundle, data_links, environment, owner_settings, tracebacks
+from federation.apps import bundle, data_links, declared_records, environment, owner_settings, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.apps import scripts as app_scripts
@@ -117,6 +118,15 @@ def import_app(config: client_config.ClientConfig, reference: str, run_config: R
         client_app = host.load_client_app(reference, directory, context)
     secret_seeds.check()
     return client_app
+
+
+def read_declared_records(config: client_config.ClientConfig) -> tuple[str, ...]:
+    """Return the records that the app declares. An installed app must be imported. Raises: AppError."""
+    if (directory := locate_directory(config)) is not None:
+        return app_config.load(directory).sends
+    module_name = (config.client_app or "").partition(":")[0]
+    names = getattr(sys.modules.get(module_name), declared_records.MODULE_ATTRIBUTE, ())
+    return declared_records.parse(names, f"{declared_records.MODULE_ATTRIBUTE} in {module_name}")
 
 
 def _seed_script(

@@ -134,6 +134,7 @@ class MessageHandler:
         if request is not None and is_rounded:
             reply = rounding.rounded(reply, request)
         reply.header.data_revision = self._data_revision
+        reply.header.notices.extend(answer.notices)
         reply.request = request
         reply.header.working_seconds = took_seconds
         if attempt.mark is not None:

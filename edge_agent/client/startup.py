@@ -61,6 +61,7 @@ class LoadedApp:
 
     app: ClientApp | group.RankGroup
     run_config: loading.RunConfig
+    declared_records: tuple[str, ...]
 
     def __init__(
         self,
@@ -109,6 +110,7 @@ class LoadedApp:
                 self.app = group.RankGroup(channel.Setup(config, reference, self.run_config), output)
                 atexit.register(self.app.finish)
                 gc.freeze()  # otherwise each collection visits torch's modules, and delays the reply
+            self.declared_records = loading.read_declared_records(config)
         except (host.AppNotLoadable, app_errors.AppError) as error:
             log.error("client app not loadable", detail=str(error), exc_info=True)
             description = loading.describe_error(config, error)

@@ -29,10 +29,11 @@ _CONFIGS: Final = ("node_config", "run_config")
 
 @dataclass(frozen=True)
 class Answer:
-    """A reply. If the app failed, also its shortened traceback."""
+    """A reply. If the app failed, also its shortened traceback. notices: words of `release.Notice`."""
 
     reply: Message
     traceback_tail: tuple[str, ...] = ()
+    notices: tuple[str, ...] = ()
 
 
 class Worker:
@@ -118,7 +119,7 @@ class Worker:
             raise
         except BaseException as error:  # a user's app may raise anything
             return self._report_failure(message, error, host.ERROR_APP_RAISED, self._format_reason(error))
-        if isinstance(reply, Answer):  # the failure of a rank, with its traceback
+        if isinstance(reply, Answer):  # the failure of a rank, or a reply that lost undeclared records
             return reply
         if not isinstance(reply, Message):
             message_type = message.metadata.message_type

@@ -22,8 +22,9 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     if release is None and masks is None:
         return [
             "Raw records can leave this edge, because your rule does not filter what this app sends.",
-            "Only the app's own code decides what leaves. If the model has a fixed size, you can limit that "
-            "by adding an egress policy (`release`) to the rule.",
+            "The client stops undeclared lists and text, which prevents accidents but does not stop a "
+            "malicious app. If the model has a fixed size, you can limit what leaves by adding an egress "
+            "policy (`release`) to the rule.",
             f"You have to trust {_CODE}.",
         ]
     answer = ["Raw records can leave this edge if the app hides them in the numbers that it may send."]

@@ -117,6 +117,7 @@ class Allowed:
     idle_seconds: after which an idle client is stopped; 0 if it keeps running, perhaps for `idle_obstacle`.
     idle_rule, idle_limit_seconds: the rule that requires such stops, and its limit; empty and 0 without one.
     is_simulated: set by the agent of a simulation, whose user owns the data.
+    is_unchecked: set by the agent for a training that has begun under 0.12.0, whose replies need no `sends`.
     setup, data_revision: set by the agent; see `agent.clients.setups` and `agent.gate_control.revisions`.
     """
 
@@ -145,6 +146,7 @@ class Allowed:
     data_revision: int = 0
     allows_output: bool = False
     is_simulated: bool = False
+    is_unchecked: bool = False
     idle_seconds: int = 0
     idle_limit_seconds: int = 0
     idle_rule: str = ""

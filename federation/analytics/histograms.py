@@ -20,6 +20,7 @@ from federation.analytics.disclosure import headers
 from federation.analytics.disclosure.limits import Limits, Withheld
 from federation.analytics.disclosure.persons import Persons
 from federation.analytics.reader import notation, row_reader, table_files, table_formats
+from federation.apps import declared_records
 from federation.apps.comparison.dataset_statistics import cells, comparison, grouping
 
 _SAMPLED_ROWS: Final = 2000
@@ -58,6 +59,7 @@ class Files:
 
 
 def reply(message: Message, context: Context) -> Message:
+    declared_records.declare(comparison.RECORD)
     counts = answer(context)
     record = ConfigRecord({comparison.RECORD: json.dumps(counts)})
     metrics = MetricRecord({"num-examples": int(counts["rows"])})

@@ -27,6 +27,9 @@ if TYPE_CHECKING:
 
 ERROR_CHARACTERS = 400
 
+UNDECLARED_RECORD_CODE = 0x53454E44
+"""The code of the error that replaces a reply with an undeclared record, and ends the training."""
+
 MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,
@@ -44,7 +47,7 @@ _LOCATED = re.compile(r"([^:]+\.py:\d+): (.*)")
 _EXCEPTION = re.compile(r"\b(?=(\w*Error)\b(?:: ([^\n]*))?)")
 """It looks ahead, because one exception's text may quote another."""
 
-_ERROR_CODE = re.compile(r"^error \d+: (?=<class |the ClientApp )")
+_ERROR_CODE = re.compile(r"^error \d+: (?=<class |the ClientApp\b)")
 """Hanse's own codes add nothing to their texts. A code that an app has chosen stays."""
 
 _FLOWER_REASON = re.compile(r"<class '(?:[^']*\.)?(\w+)'>:<'(.*?)(?:'>\.?)?")

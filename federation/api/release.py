@@ -40,7 +40,7 @@ class MetricRounds(StrEnum):
 
 
 class Notice(StrEnum):
-    """What a gate tells the data scientist about a reply. `release_words` has a sentence for each."""
+    """What an edge tells the data scientist about a reply. `release_words` has a sentence for each."""
 
     ARRAYS_WITHHELD = "ArraysWithheld"
     CLIPPED = "Clipped"
@@ -54,6 +54,7 @@ class Notice(StrEnum):
     METRICS_LIMITED = "MetricsLimited"
     FILTERED_UNDER_MASKS = "FilteredUnderMasks"
     VALUES_DROPPED = "ValuesDropped"
+    UNDECLARED_OMITTED = "UndeclaredOmitted"
     NOISE_ADDED = "NoiseAdded"
     COUNTERS_UNCHANGED = "CountersUnchanged"
     PRIVATE_METRICS_WITHHELD = "PrivateMetricsWithheld"

@@ -44,6 +44,10 @@ NOTICES: Mapping[str, str] = {
         "secure aggregation drops the app's lists, config records or arrays of evaluations; to add up "
         "counts, return them as arrays in replies to a query"
     ),
+    api.Notice.UNDECLARED_OMITTED: (
+        "the evaluation's lists, text or arrays were omitted, because the app does not list their records in "
+        "`sends` under [tool.hanse]"
+    ),
 }
 """What each word of a gate means for the data scientist. Words of a later version are ignored."""
 
@@ -97,7 +101,7 @@ def describe(
 ) -> list[str]:
     """Return sentences about what leaves the edge. None is a rule without `release`."""
     if release is None:
-        return ["Everything that the app sends can leave: arrays, metrics and error messages."]
+        return ["The model, single numbers and the records that the app declares can leave."]
     lines = [*_arrays(release), _metrics(release, states_rounds)]
     lines.append("The example count is the one that the dataset declares.")
     if release.minimum_examples:

@@ -18,7 +18,7 @@ from typing import Any
 
 from federation.api import sentences
 from federation.api.text import typing_slips, untrusted_text
-from federation.apps import data_links, errors
+from federation.apps import data_links, declared_records, errors
 from federation.apps import scripts as app_scripts
 
 PROJECT_FILE = "pyproject.toml"
@@ -61,6 +61,8 @@ class AppConfig:
     """`flwr-version-target`, the Flower for which the app was written; empty if it does not say."""
     has_personal_state: bool = False
     """Whether each edge serves a version with its own state; see `federation.models.personal_state`."""
+    sends: tuple[str, ...] = ()
+    """The records in which the ClientApp may send more than the model and single numbers."""
 
 
 def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
@@ -107,7 +109,15 @@ def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
         data_at=read_data_at(project, path),
         flower_target=str(app.get("flwr-version-target", "")),
         has_personal_state=read_personal_state(project, path),
+        sends=read_sends(project, path),
     )
+
+
+def read_sends(project: Mapping[str, Any], path: pathlib.Path) -> tuple[str, ...]:
+    """Return `sends` of a parsed `pyproject.toml`. Raises: InvalidProject."""
+    settings = _table(project, path, "tool").get("hanse")
+    value = settings.get(declared_records.KEY, ()) if isinstance(settings, dict) else ()
+    return declared_records.parse(value, f"{declared_records.KEY} in {path}")
 
 
 def read_personal_state(project: Mapping[str, Any], path: pathlib.Path) -> bool:

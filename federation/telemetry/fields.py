@@ -45,6 +45,7 @@ CATALOGUE: Mapping[str, str] = MappingProxyType(
         "reason": "why, as one CamelCase word of the catalogue of reasons or denials",
         "message": "why, as a sentence for people",
         "detail": "what else is known, e.g. the other side's sentence",
+        "records": "names of the records that an app must list in `sends`",
         "empty_parts": "number of a private dataset's parts that have no person",
         "code": "name of a gRPC status code",
         "error": "text of the error that was met",

@@ -29,6 +29,7 @@ from hanse.handout import numbering, owner_rules
 from hanse.results import earlier_runs, outcomes, records
 from hanse.session.errors import Refused
 from hanse.session.session import Session
+from hanse.simulation import undeclared_records
 from hanse.simulation.local import dataset_writes, private, scenario
 
 DIRECTORY, OWNERS = "handout", "owners"
@@ -91,6 +92,8 @@ def write(
     if target.exists():
         raise Refused(f"{target} exists already; remove or rename it")
     run = _find_run(plan, [run] if run else records.readable(session))
+    if needed := earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords"):
+        raise Refused(f"no handout was written. {undeclared_records.describe(needed)}, and simulate again")
     packed = bundle.pack(plan.app_directory)
     template = _recognise_template(packed.data, packed.digest)
     masks = masks or plan.training.spec.masks_updates

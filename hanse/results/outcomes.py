@@ -98,6 +98,9 @@ class Outcome:
     datasetWrites: dict[str, list[str]] = field(default_factory=dict)
     """By edge, the first files that this run or an earlier one has written into the dataset."""
 
+    undeclaredRecords: list[str] = field(default_factory=list)
+    """What the app's `sends` must list before real edges accept its replies; empty if it is complete."""
+
     personalState: dict[str, Any] = field(default_factory=dict)
     """With `personal-state`: the `metrics` of the stored model with each edge's own state, the same
     for each of the `clusters`, why the state of others is `missing`, and whose state is `empty`.

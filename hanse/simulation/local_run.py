@@ -32,7 +32,7 @@ from hanse.results import earlier_runs, figures, outcomes, personalization, run_
 from hanse.session import suggestions
 from hanse.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
 from hanse.session.session import Session
-from hanse.simulation import app_environments, app_output, resuming
+from hanse.simulation import app_environments, app_output, resuming, undeclared_records
 from hanse.simulation.local import (
     checkpoints,
     engine,
@@ -152,6 +152,7 @@ class LocalRun:
         if outcome.succeeded:
             outcome.dataUse = unused_data.report(self.plan)
         outcome.datasetWrites = fingerprints.list_dataset_writes(self.plan)
+        outcome.undeclaredRecords = undeclared_records.read(self.directory / outcomes.LOGS)
         outcome.partition = dict(self.plan.partition)
         outcome.basis = figures.describe_basis(
             Record(Training(self.plan.training.manifest()), directory=self.directory, report=vars(outcome)),

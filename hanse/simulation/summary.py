@@ -34,7 +34,7 @@ from federation.models.training_view import Training
 from hanse.display import curve, failure_report, noise_intervals, r2_range, wrapping
 from hanse.results import live_status, outcomes, personalization
 from hanse.session import suggestions
-from hanse.simulation import learning_rates, resuming
+from hanse.simulation import learning_rates, resuming, undeclared_records
 from hanse.simulation.local import checkpoints, dataset_writes, gate_findings, scenario
 
 _LABEL_WIDTH = 13
@@ -173,6 +173,8 @@ def problems(outcome: outcomes.Outcome) -> Iterator[str]:
         yield unused_data
     if written := dataset_writes.describe(outcome.datasetWrites):
         yield written
+    if outcome.undeclaredRecords:
+        yield f"{undeclared_records.describe(outcome.undeclaredRecords)}."
     if unevaluated := training_status.unevaluated(Training(_training(outcome)).status):
         yield unevaluated
     if outcome.succeeded and (unused := training_status.unused_clusters(Training(_training(outcome)).status)):

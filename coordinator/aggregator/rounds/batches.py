@@ -21,7 +21,7 @@ from coordinator.aggregator.rounds import (
 )
 from coordinator.aggregator.rounds.instructions import WhyDiscarded
 from coordinator.aggregator.rounds.transitions import MessageFact, RunFact
-from federation.api import reasons, release, training
+from federation.api import failures, reasons, release, training
 
 # Settled messages are remembered, to distinguish duplicate and late replies from unknown ones. Each needs
 # about two kilobytes, so small trainings remember only the last 50 rounds. The maximum is enough for five
@@ -463,6 +463,10 @@ class Batches(records.Ledger):
                 why = sentences.REPLY_STOPPED if code == release.STOPPED_CODE else sentences.APP_FAILED
                 self._settle(message, fact, instructions.Error(code, text), why)
                 self._report_cluster(node, reasons.ClusterState.READY, *_describe_error(reply.verdict))
+                if code == failures.UNDECLARED_RECORD_CODE:  # a strategy would go on without this cluster
+                    self._fail(
+                        reasons.TrainingReason.CLIENT_APP_FAILED, sentences.undeclared_record(node.name)
+                    )
 
     def _on_late_reply(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         """Keep, use or discard a late reply to a message that was settled without it."""

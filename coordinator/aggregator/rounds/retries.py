@@ -10,7 +10,7 @@ without these clusters together, each gets its message again, also one whose err
 from __future__ import annotations
 
 from coordinator.aggregator.rounds import events, records, round_rules
-from federation.api import release, training
+from federation.api import failures, release, training
 from federation.system import backoff
 
 FIRST_DELAY_SECONDS, LONGEST_DELAY_SECONDS = 1.0, 60.0
@@ -35,6 +35,7 @@ def may_help(
     """Whether an error may be transient, and its message may have another attempt."""
     # A gate names a refusal that lasts, such as a spent budget. It only hides the failures of an app.
     is_refusal = error.code == release.STOPPED_CODE and not error.is_withheld
+    is_refusal |= error.code == failures.UNDECLARED_RECORD_CODE
     batch = message.batch
     has_quorum = batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
     return has_quorum and not is_refusal and node.has_trained and message.retries < rules.maximum_retries

@@ -80,6 +80,13 @@ class Problem(NamedTuple):
     remedy: str
 
 
+def undeclared_record(cluster: str) -> Problem:
+    return Problem(
+        f"A reply of {cluster} has a record that the app does not declare",
+        "remove that record from the reply, or declare it as the cluster's message shows",
+    )
+
+
 def quorum_not_reached(
     training: str,
     connected: int,

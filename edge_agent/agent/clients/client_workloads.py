@@ -259,7 +259,7 @@ def build_process(
     return interface.Workload(
         name=make_name(assignment.uid, assignment.name),
         # -P: import modules from the installation, not from the working directory
-        argv=(python, "-P", "-m", "edge_agent.client", *_list_options(assignment, directory)),
+        argv=(python, "-P", "-m", "edge_agent.client", *_list_options(client_config, directory)),
         directory=directory,
         environment={"PYTHONUNBUFFERED": "1"},
         files={
@@ -318,7 +318,7 @@ def build_pod(
         # -P: import modules from the installation, not from the working directory
         argv=(
             *("python3", "-P", "-m", "edge_agent.client"),
-            *_list_options(assignment, CONFIG_DIRECTORY),
+            *_list_options(client_config, CONFIG_DIRECTORY),
         ),
         directory=CONFIG_DIRECTORY,
         environment={
@@ -369,8 +369,22 @@ def build_pod(
     )
 
 
-def _list_options(assignment: assignments.Checked, directory: pathlib.PurePath) -> list[str]:
-    options = [config.SEVERAL_PROCESSES] if assignment.processes > 1 else []
+def choose_undeclared_records(
+    assignment: assignments.Checked, allowed: decision.Allowed
+) -> config.UndeclaredRecords:
+    """Return what the client does with a record that its app has not declared."""
+    if allowed.release is not None or allowed.is_unchecked:
+        return config.UndeclaredRecords.PASS
+    if allowed.is_simulated:
+        return config.UndeclaredRecords.NOTE
+    return config.UndeclaredRecords.REFUSE if assignment.evaluates is None else config.UndeclaredRecords.OMIT
+
+
+def _list_options(client: config.ClientConfig, directory: pathlib.PurePath) -> list[str]:
+    options = [config.SEVERAL_PROCESSES] if client.processes > 1 else []
+    # An evaluation runs in the image of its stored version, which nobody can rebuild.
+    if client.undeclared_records is config.UndeclaredRecords.REFUSE:
+        options.append(config.CHECKS_REPLIES)
     return [*options, "--config", str(directory / CONFIG_NAME)]
 
 
@@ -431,6 +445,7 @@ def _build_config(
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,
         data_revision=allowed.data_revision,
         sends_error_text=allowed.sends_error_text,
+        undeclared_records=choose_undeclared_records(assignment, allowed),
         **fields,
     )
 

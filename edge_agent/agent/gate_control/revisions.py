@@ -54,6 +54,12 @@ class Revision(pydantic.BaseModel, frozen=True):
     number: int = 0
     digest: str = ""
     data: _Data | None = None
+    unchecked_code: str | None = None
+    """The digest of the app and image whose replies are not checked for undeclared records; empty if none.
+
+    A record of 0.12.0 does not have this field. Its training has declared no records, and its image may have
+    no check, so it is exempt until one of the two changes.
+    """
 
 
 class DamagedRecord(Exception):
@@ -66,6 +72,7 @@ class Revisions:
     def __init__(self, state_directory: pathlib.Path) -> None:
         self._state_directory = state_directory
         self._revisions: dict[str, Revision | None] = {}
+        self._earlier_pods: dict[str, str] = {}
 
     def follow(self, assignment: assignments.Checked, offer: offers.Offer) -> Revision:
         """Return the current revision, which is a new one if the offer has other data. It blocks briefly.
@@ -79,7 +86,10 @@ class Revisions:
                 f"the edge cannot tell whether its data have changed, because {directory / _FILE} is "
                 "damaged; if they have not, its owner can remove that file; otherwise start a new training"
             )
-        revision = _advance(earlier, offer)
+        unchecked_code = self._earlier_pods.pop(name, "" if earlier is None else earlier.unchecked_code)
+        if unchecked_code is None:
+            unchecked_code = digest_code(assignment)
+        revision = _advance(earlier, offer).model_copy(update={"unchecked_code": unchecked_code})
         if revision == earlier:
             return revision
         self._revisions[name] = revision
@@ -89,6 +99,12 @@ class Revisions:
         except OSError as error:  # the client must be replaced all the same
             _log.warning("revision of the data not stored", name=name, error=str(error))
         return revision
+
+    def note_earlier_pod(self, assignment: assignments.Checked) -> None:
+        """Exempt a pod that an agent of 0.12.0 has started, even if the edge has lost its records."""
+        self._earlier_pods[client_workloads.make_name(assignment.uid, assignment.name)] = digest_code(
+            assignment
+        )
 
     def read_number(self, name: str) -> int:
         """Return the number of a client's latest revision. It blocks briefly."""
@@ -105,6 +121,10 @@ class Revisions:
             except (OSError, ValueError):
                 return None
         return self._revisions.get(name)
+
+
+def digest_code(assignment: assignments.Checked) -> str:
+    return _digest([assignment.proven_digest, assignment.client_app, assignment.image])
 
 
 def _advance(earlier: Revision | None, offer: offers.Offer) -> Revision:

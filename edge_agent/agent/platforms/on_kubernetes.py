@@ -235,6 +235,7 @@ async def _run(
         servers=servers,
         packages=packages,
     )
+    backend.is_simulated = config.is_simulated
     identity = identity_secret.IdentitySecret(patient, kubernetes.namespace, paths.identity)
     await identity.fetch()
     backend.witnessed_budgets.update(await budget_backup.read(patient, kubernetes.namespace))

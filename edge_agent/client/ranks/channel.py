@@ -60,6 +60,8 @@ class Result:
     """Whether the rank has ever been in a process group."""
     is_in_group: bool = False
     adds_noise: bool = False
+    declared_records: tuple[str, ...] = ()
+    """Only a rank imports the app, so only it knows those that the app's code declares."""
     summary: agreement.Summary = dataclasses.field(default_factory=agreement.Summary)
 
 

@@ -26,8 +26,8 @@ from flwr.app import Context, Error, Message, RecordDict
 from edge_agent.client import app_output, worker
 from edge_agent.client.ranks import agreement, channel, launcher
 from federation.api import reasons
+from federation.apps import declared_records, scripts
 from federation.apps import errors as app_errors
-from federation.apps import scripts
 from federation.flower import host
 from federation.flower import messages as flower_messages
 from federation.runtime import interface
@@ -99,7 +99,8 @@ class RankGroup:
                 for rank, (_, (state, *_)) in results.items()
             }
         )
-        _, (_, shared_reply) = results[0]
+        result, (_, shared_reply) = results[0]
+        declared_records.declare(*result.declared_records)
         return flower_messages.to_flower(shared_reply.header, shared_reply.open_array)
 
     def report_busy_ranks(self) -> None:

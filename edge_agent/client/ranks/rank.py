@@ -24,7 +24,7 @@ from edge_agent.client import (
     worker,
 )
 from edge_agent.client.ranks import agreement, channel, stacks
-from federation.apps import breakpoints
+from federation.apps import breakpoints, declared_records
 from federation.apps import errors as app_errors
 from federation.flower import host, older_clients, randomness
 from federation.flower import messages as flower_messages
@@ -141,6 +141,7 @@ class _Rank:
             error_texts.withhold_returned(app, app_code.substitute), context, app_code
         )
         self._generators = app_generators.AppGenerators(app_code.has_module)
+        self._declared_records = loading.read_declared_records(config)
         self._has_answered = False
 
     def answer(
@@ -151,7 +152,8 @@ class _Rank:
         message = flower_messages.to_flower(shared.header, shared.open_array)
         if (round_number := flower_messages.round_of(message)) is not None:
             logs.bind(round=round_number)
-        answer = self._worker.answer(message)
+        with declared_records.collect() as declared_in_call:
+            answer = self._worker.answer(message)
         self._has_answered = True
         if answer.reply.has_error():
             error = answer.reply.error
@@ -169,7 +171,11 @@ class _Rank:
         summary = agreement.summarize(answer.reply.content)
         if self._noise.protects:  # each rank adds its own noise to the weights
             summary = agreement.Summary(summary.metrics)
-        result = dataclasses.replace(self.describe_success(), summary=summary)
+        result = dataclasses.replace(
+            self.describe_success(),
+            summary=summary,
+            declared_records=(*self._declared_records, *declared_in_call),
+        )
         return result, [channel.SharedMessage.write(part) for part in parts]
 
     def describe_success(self) -> channel.Result:

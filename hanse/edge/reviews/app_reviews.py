@@ -7,12 +7,13 @@ import dataclasses
 import difflib
 import io
 import itertools
+import json
 import pathlib
 import tokenize
 from collections.abc import Iterator, Mapping
 
 from federation.api import approvals, sentences
-from federation.apps import bundle, config, errors, lock
+from federation.apps import bundle, config, declared_records, errors, lock
 from federation.kube import client
 from hanse.api_server import kube_api
 from hanse.edge.reviews.hidden_text import visible
@@ -39,6 +40,7 @@ class App:
         try:
             project = config.parse_project(self.files.get(config.PROJECT_FILE, b""), _PROJECT)
             scripts, data_at = config.read_scripts(project, _PROJECT), config.read_data_at(project, _PROJECT)
+            config.read_sends(project, _PROJECT)
         except errors.AppError as error:
             return [f"The app cannot start: {error}."]
         lines = [f"Your data appear in the app's directory at {data_at}."] if data_at else []
@@ -52,6 +54,24 @@ class App:
                 + (f" The hub runs `{scripts.server.text}`." if scripts.server else ""),
             )
         return lines
+
+    def describe_declared_records(self, *, is_template: bool) -> list[str]:
+        """Return a sentence about the records in which more than the model and single numbers may leave.
+
+        is_template: The app is an unchanged template, whose own records the review explains elsewhere.
+        """
+        try:
+            project = config.parse_project(self.files.get(config.PROJECT_FILE, b""), _PROJECT)
+            names = set(config.read_sends(project, _PROJECT))
+        except errors.AppError:  # `describe_start` reports it
+            return []
+        code = b"\n".join(content for path, content in self.files.items() if path.endswith(".py"))
+        if not is_template and b"redact" in code and b"disclosure" in code:
+            names.update(declared_records.OF_TEMPLATES)
+        if not names:
+            return []
+        listed = ", ".join(visible(json.dumps(name, ensure_ascii=False)) for name in sorted(names))
+        return [f"The app declares that it sends lists, text or further arrays in these records: {listed}."]
 
     def packages(self) -> list[str]:
         """Return what the app's lock brings to the edge: packages, files and models."""

@@ -80,7 +80,9 @@ class Review:
         # The agent's answer is about any app. The details of a template say what this one sends.
         if not of_template.details:
             summary += self.request.answer
-        summary += self.app.describe_start() if self.app else ()
+        if self.app is not None:
+            summary += self.app.describe_declared_records(is_template=bool(of_template.details))
+            summary += self.app.describe_start()
         if self.template is None or not self.template.obeys_columns:
             summary += template_promises.describe_unbound(self.request)
         summary.append(_describe_asker(self.request.terms))

@@ -146,6 +146,7 @@ class Simulation:
         absent = [edge for edge in self._edges if not await lab_federation.has_agent(edge)]
         await lab_federation.renew([edge for edge in self._edges if edge not in absent])
         await lab_federation.join_all(absent)
+        await asyncio.gather(*map(lab_federation.mark_simulated, self._edges))
         self._view.start("applying each owner's dataset and policy on their cluster")
         await asyncio.gather(
             *(lab_federation.apply(edge.name, objects.edge(edge)) for edge in self._plan.edges)

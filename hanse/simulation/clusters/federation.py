@@ -131,6 +131,20 @@ class Federation:
         self._on_progress(f"joining {len(edges)} {'edge' if len(edges) == 1 else 'edges'}")
         await asyncio.gather(*(self.join(edge) for edge in edges))
 
+    async def mark_simulated(self, edge: str) -> None:
+        """Make an edge's agent show all errors and let undeclared records pass. Raises: SimulationFailed."""
+        config_map = ("configmap", "hanse-agent", "-n", EDGE_NAMESPACE)
+        settings = json.loads(
+            await self.kubectl(edge, "get", *config_map, r"-o=jsonpath={.data.config\.json}")
+        )
+        if settings.get("is_simulated"):
+            return
+        patch = {"data": {"config.json": json.dumps(settings | {"is_simulated": True}, indent=2)}}
+        await self.kubectl(edge, "patch", *config_map, "--type=merge", "-p", json.dumps(patch))
+        agent = ("deployment/hanse-agent", "-n", EDGE_NAMESPACE)
+        await self.kubectl(edge, "rollout", "restart", *agent)
+        await self.kubectl(edge, "rollout", "status", *agent, f"--timeout={READY_SECONDS}s")
+
     async def gate_key(self, edge: str) -> str:
         """Return the key of an edge that has a policy. Raises: SimulationFailed."""
         published = ("--for=jsonpath={.status.gateKey}", f"--timeout={READY_SECONDS}s")

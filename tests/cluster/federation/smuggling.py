@@ -8,6 +8,8 @@ from __future__ import annotations
 import random
 import struct
 
+from tests.process import federations
+
 WAYS = (
     "array of the hub", "added array", "array padding", "array name", "record name", "shape", "metric list",
     "metric name", "config record", "example count", "error text", "exception", "log line",
@@ -80,6 +82,9 @@ def train(message, context):
             time.sleep(data["bits"][int(way[4:])] * data["seconds"])
     return Message(content, reply_to=message)
 """
+
+PYPROJECT = federations.PYPROJECT + '\n[tool.hanse]\nsends = ["config", "metrics"]\n'
+"""A smuggler declares what it needs, so only the gate stops it."""
 
 _STEPS = ("honest", *(f"bit {position}" for position in range(len(BITS))), *WAYS[:-2], "connection", WAYS[-1])
 """The last step ends the client, with a log line and a termination message."""

@@ -103,6 +103,7 @@ def evidence(clusters: Clusters, bare: provider.Bare) -> Iterator[Evidence]:
                     name,
                     client_app=probes.code(places) + smuggling.CLIENT_APP,
                     server_app=smuggling.SERVER_APP,
+                    pyproject=smuggling.PYPROJECT,
                     clusters={"minimum": 1},
                     round={"deadlineSeconds": 600},
                     client={"maximumRestarts": 0},

@@ -34,9 +34,9 @@ FETCHED = events.BundleFetched(UID, DIGEST)
 ISSUED = events.CertificateIssued(UID, PLAIN.identity)
 
 
-def running() -> lifecycle.AssignmentStateMachine:
+def running(allowed: policy.Allowed = YES) -> lifecycle.AssignmentStateMachine:
     table = lifecycle.AssignmentStateMachine()
-    table.handle(0, wanted(ADDRESSED), decided(YES), FETCHED, ISSUED)
+    table.handle(0, wanted(ADDRESSED), decided(allowed), FETCHED, ISSUED)
     assert table.states() == {UID: State.RUNNING}
     return table
 

@@ -54,7 +54,7 @@ PROTECTIONS = {
 NOT_FOR_THE_GATE = {
     *("limits", "other_rules", "queue", "signed_by", "verdict", "is_approved_by_name", "trusts_trainer"),
     *("hub_wheels", "setup", "maximum_replicas", "tls_secret", "idle_rule", "idle_obstacle"),
-    "idle_limit_seconds",
+    *("idle_limit_seconds", "is_simulated", "is_unchecked"),
 }
 
 

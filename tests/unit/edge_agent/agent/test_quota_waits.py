@@ -36,8 +36,8 @@ def test_the_first_allowing_rule_with_a_queue_chooses_it() -> None:
 
 @pytest.mark.parametrize("allowed", [YES, FILTERED])
 def test_a_preempted_client_waits_with_a_closed_route_any_number_of_times(allowed) -> None:
-    table = running()
-    table.handle(0, decided(allowed), STARTED)
+    table = running(allowed)
+    table.handle(0, STARTED)
     for now in range(20):
         assert kinds(table.handle(now, QUEUED)) == ["WAITING WaitingForQuota"]
         assert not table.appears_running(UID)
@@ -47,8 +47,8 @@ def test_a_preempted_client_waits_with_a_closed_route_any_number_of_times(allowe
 
 @pytest.mark.parametrize("exit_code", [0, 1])
 def test_the_queue_does_not_reveal_that_a_concealed_client_ended(exit_code: int) -> None:
-    table = running()
-    table.handle(0, decided(FILTERED), STARTED)
+    table = running(FILTERED)
+    table.handle(0, STARTED)
     table.handle(1, died(exit_code))
     assert kinds(table.handle(9, wanted(dataclasses.replace(ADDRESSED, generation=2)))) == ["StartClient"]
     assert table.handle(10, QUEUED) == []

@@ -159,7 +159,7 @@ def test_rejected_code_needs_an_approval_under_every_rule(change: dict) -> None:
     assert "It sends rows" not in waiting.message, "the reason may be meant for another team"
     review = reviews.build_approval_request(changed, waiting.rule, policies, NOW, protection=None)
     assert "You have rejected this code in cardiology/hospitals: It sends rows." in review.warnings
-    assert (review.automatic_rule, review.leaves[0].startswith("Everything")) == ("", True)
+    assert (review.automatic_rule, review.leaves[0].startswith("The model")) == ("", True)
     assert combining.decide(changed, [rejecting, with_verdict(ANY_TRAINING, about=changed)], NOW).verdict
 
 

@@ -27,7 +27,8 @@ def test_the_client_finds_everything_in_its_pod() -> None:
     workload = make()
     config = read(workload)
     assert workload.argv == (
-        "python3", "-P", "-m", "edge_agent.client", "--config", "/hanse/config/config.json",
+        "python3", "-P", "-m", "edge_agent.client", "--checks-replies",
+        "--config", "/hanse/config/config.json",
     )  # fmt: skip
     assert str(workload.directory) == "/hanse/config"
     assert (

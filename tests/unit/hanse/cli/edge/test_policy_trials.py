@@ -138,7 +138,7 @@ def test_it_warns_that_the_owners_columns_do_not_bind_another_app(policy_test, t
 def test_it_tells_what_leaves_with_masks_and_no_release(policy_test):
     text = policy_test([{"name": "all"}], "--set=spec.privacy.secureAggregation=Required")
     assert "Metrics of any name leave in each round, with 15 decimal places." in text
-    assert "Everything that the app sends can leave" not in text
+    assert "the records that the app declares can leave" not in text
 
 
 def test_it_answers_the_owners_question_and_shows_what_an_approval_would_cover(policy_test):
@@ -147,6 +147,17 @@ def test_it_answers_the_owners_question_and_shows_what_an_approval_would_cover(p
         "In short:\n  Raw records can leave this edge if" in text and "for each of your 123 examples" in text
     )
     assert "Purpose:    Risk\\u3164study\n" in text and "in the 50 replies" in text
+
+
+def test_in_short_lists_the_records_that_the_app_declares(policy_test, tmp_path):
+    project = shutil.copytree(HOSPITALS, tmp_path / "project")
+    assert "The app declares" not in policy_test([{"name": "any"}], training=project)
+    settings = project / "app" / "pyproject.toml"
+    settings.write_text(settings.read_text().replace("[tool.hanse]\n", '[tool.hanse]\nsends = ["curve"]\n'))
+    in_short = (
+        policy_test([{"name": "any"}], training=project).partition("In short:")[2].split("Requested")[0]
+    )
+    assert 'further arrays in these records: "curve".' in in_short
 
 
 def test_it_says_who_chooses_the_settings_of_a_trusted_app(policy_test):
