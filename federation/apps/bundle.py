@@ -205,11 +205,8 @@ def _check_is_app(directory: pathlib.Path) -> None:
 def _choose(directory: pathlib.Path) -> tuple[dict[str, pathlib.Path], list[str]]:
     """Return the files that belong to a bundle, and the names of those that bundles never contain."""
     _check_is_app(directory)
-    files = every_file = _walk(directory)
-    ignore = directory / ".gitignore"
-    if ignore.is_file() and not ignore.is_symlink():
-        ignored = _git_spec(ignore.read_text(encoding="utf-8-sig", errors="replace").splitlines())
-        files = {name: path for name, path in files.items() if not ignored(name)}
+    every_file, is_ignored = _walk(directory), read_gitignore(directory)
+    files = {name: path for name, path in every_file.items() if not is_ignored(name)}
     if PROJECT_FILE not in files:
         raise errors.InvalidProject(f"{PROJECT_FILE} of {directory} is excluded by its .gitignore")
     table = _flower_table(files[PROJECT_FILE])
@@ -240,6 +237,19 @@ def _choose(directory: pathlib.Path) -> tuple[dict[str, pathlib.Path], list[str]
         packed_names.add(LOCK_FILE)  # no pattern may take the app's packages out of its digest
         left_out = [name for name in left_out if name != "uv.lock"]
     return {name: every_file[name] for name in sorted(packed_names)}, left_out
+
+
+def read_gitignore(directory: pathlib.Path) -> _Matches:
+    """Return a function that tells whether a directory's .gitignore excludes a path below it."""
+    file = directory / ".gitignore"
+    if not file.is_file() or file.is_symlink():
+        return lambda _: False
+    return _git_spec(file.read_text(encoding="utf-8-sig", errors="replace").splitlines())
+
+
+def to_pattern(name: str) -> str:
+    """Return the pattern of .gitignore or fab-exclude that matches only this relative path."""
+    return "/" + re.sub(r"[][*?\\ ]", r"\\\g<0>", name)
 
 
 def _is_data(name: str, data_at: str) -> bool:

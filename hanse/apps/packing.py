@@ -26,6 +26,7 @@ from hanse.apps import (
     server_data,
     signature_files,
     stock_images,
+    stray_files,
 )
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
@@ -103,7 +104,9 @@ def lock_for_any_training(session: Session, directory: Path) -> None:
 
 
 def pack(session: Session, directory: Path) -> bundle.Bundle:
+    """Pack an app that is about to leave this machine. Raises: Error, OSError."""
     packed = bundle.pack(directory)
+    stray_files.check(directory, packed)
     if note := bundle.about_left_out(packed):
         session.note(note)
     for warning in host_conflicts.describe_hidden_modules(directory):

@@ -28,6 +28,7 @@ from hanse.apps import (
     resolver,
     script_checks,
     stock_images,
+    stray_files,
 )
 from hanse.session.errors import Error, Refused
 from hanse.session.session import Session
@@ -71,6 +72,8 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
     try:
         packed = bundle.pack(app)
         files, lock = bundle.read(packed.data), locks.of_bundle(packed.data)
+        if stray := stray_files.describe(app, packed):
+            problems.append(stray)
         script_checks.check(app, spec)
         promises_privacy = (spec.get("privacy") or {}).get("differentialPrivacy") is not None
         warnings = [

@@ -22,7 +22,7 @@ from federation.analytics.training.schema import Schema
 from federation.api import client_settings, meta, validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
-from hanse.apps import packing, signature_files
+from hanse.apps import packing, signature_files, stray_files
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
 from hanse.handout import numbering, owner_rules
@@ -35,6 +35,8 @@ from hanse.simulation.local import dataset_writes, private, scenario
 DIRECTORY, OWNERS = "handout", "owners"
 
 _SHOWN_CHARACTERS = 80
+_MEMBER_LABEL = f"handout.{meta.GROUP}/"
+"""With a training's name, it marks the edges of a handout that has more than a selector can list."""
 _KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "disclosure", "privacy", "labels")
 _NOTES = {
     "study": "under an egress policy, the hub cannot compare the sites' units",
@@ -95,13 +97,14 @@ def write(
     if needed := earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords"):
         raise Refused(f"no handout was written. {undeclared_records.describe(needed)}, and simulate again")
     packed = bundle.pack(plan.app_directory)
+    stray_files.check(plan.app_directory, packed)
     template = _recognise_template(packed.data, packed.digest)
     masks = masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
         raise Refused("secure aggregation cannot add up trees; omit it, or use the sklearn or torch template")
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
-    training = _derive_training(plan, len(clusters), masks=masks, purpose=purpose)
+    training = _derive_training(plan, clusters, masks=masks, purpose=purpose)
     if template == "images":
         training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(_read_classes(run))
     found_columns = run / "files" / private.FOUND_COLUMNS
@@ -109,6 +112,11 @@ def write(
     signatures = signature_files.of_app(plan.app_directory)
     # A further file changes the app's digest, so its signatures would not hold.
     notes = signature_files.attach(training["spec"], [] if adds_columns else signatures, packed.digest)
+    if len(clusters) > meta.MAXIMUM_SELECTOR_VALUES:
+        notes.append(
+            f"a selector lists at most {meta.MAXIMUM_SELECTOR_VALUES} names, so ask the hub administrator to "
+            f"run: kubectl label edgeclusters {' '.join(clusters)} {_MEMBER_LABEL}{plan.training.name}=true"
+        )
 
     # 2. The rule and the datasets.
     columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
@@ -226,7 +234,9 @@ def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
     )
 
 
-def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purpose: str) -> dict[str, Any]:
+def _derive_training(
+    plan: scenario.Scenario, clusters: Sequence[str], *, masks: bool, purpose: str
+) -> dict[str, Any]:
     """Return the training for the hub. Its dataset has its name, so that projects do not share one."""
     spec = plan.training.spec.manifest(defaults=False)
     if purpose:
@@ -234,7 +244,7 @@ def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purp
     if "purpose" not in spec:
         raise Refused("owners decide by a training's purpose; state it with --purpose TEXT")
     spec["app"]["source"] = {"path": "app"}
-    spec |= {"dataset": plan.training.name, "clusters": {"minimum": members}}
+    spec |= {"dataset": plan.training.name, "clusters": _select(plan.training.name, clusters)}
     if masks:
         spec.setdefault("privacy", {})["secureAggregation"] = "Required"
     if plan.data_directory is not None:
@@ -243,6 +253,14 @@ def _derive_training(plan: scenario.Scenario, members: int, *, masks: bool, purp
     document = plan.training.manifest() | {"metadata": metadata, "spec": spec}
     validation.parse(document, "the training for the hub")
     return document
+
+
+def _select(training: str, clusters: Sequence[str]) -> dict[str, Any]:
+    """Return spec.clusters for exactly these edges, because any other would get the app and the model."""
+    if len(clusters) > meta.MAXIMUM_SELECTOR_VALUES:
+        return {"selector": {"matchLabels": {_MEMBER_LABEL + training: "true"}}, "minimum": len(clusters)}
+    names = {"key": meta.CLUSTER_LABEL, "operator": "In", "values": list(clusters)}
+    return {"selector": {"matchExpressions": [names]}, "minimum": len(clusters)}
 
 
 def _derive_columns(plan: scenario.Scenario, template: str, files: Sequence[Path]) -> dict[str, Any]:

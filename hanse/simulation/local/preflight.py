@@ -26,7 +26,7 @@ from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.system import scratch
 from federation.trust import identity as identities
-from hanse.apps import needs, probe, script_checks, signature_files
+from hanse.apps import needs, probe, script_checks, signature_files, stray_files
 from hanse.apps.importer import removed_api, sources
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import child_variables, missing_files, private, reviewed_apps, shared_folders
@@ -170,7 +170,8 @@ def _about_app(directory: Path, scenario: Scenario) -> list[str]:
     promises_privacy = spec.privacy.differential_privacy is not None
     about_scripts = script_checks.notes(directory, promises_privacy=promises_privacy)
     idle = app_config.about_idle_keys(directory, spec.app.run_config)
-    return [note for note in (bundle.about_left_out(packed), *outdated, *about_scripts, *idle) if note]
+    about_files = bundle.about_left_out(packed), stray_files.describe(directory, packed)
+    return [note for note in (*about_files, *outdated, *about_scripts, *idle) if note]
 
 
 def _without_namespace(scenario: Scenario) -> list[str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from pathlib import Path
 
@@ -9,6 +10,7 @@ import pytest
 import yaml
 
 import hanse
+from federation.api import meta
 from tests.fakes import handouts
 from tests.process.cli.handout_steps import simulate, type_command
 
@@ -49,7 +51,9 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
     assert text.count("#     hanse ") == 4
     assert "hanse gate trust a=KEY c=KEY d=KEY" in text
     training = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]
-    assert (training["purpose"], training["clusters"]) == ("Wear", {"minimum": 4})
+    assert (training["purpose"], training["clusters"]["minimum"]) == ("Wear", 4)
+    selector = meta.LabelSelector.model_validate(training["clusters"]["selector"])
+    assert [name for name in "abcde" if selector.matches({meta.CLUSTER_LABEL: name})] == list("abcd")
     assert "exists already" in type_command(project.parent, "handout", project, status=2)
 
 
@@ -64,6 +68,16 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
 def test_a_faulty_request_writes_nothing(project: Path, words: tuple[str, ...], sentence: str) -> None:
     assert sentence in type_command(project.parent, "handout", project, *words, status=2)
     assert not (project / "handout").exists()
+
+
+def test_more_edges_than_a_selector_lists_are_selected_by_a_label(project: Path) -> None:
+    names = [f"site-{number}" for number in range(65)]
+    printed = type_command(project.parent, "handout", project, *names, "--purpose", "Wear")
+    ((listed, key, value),) = re.findall(r"kubectl label edgeclusters (.*) (\S+)=(\w+)", printed)
+    clusters = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]["clusters"]
+    selector = meta.LabelSelector.model_validate(clusters["selector"])
+    assert listed.split() == names and selector.matches({key: value})
+    assert not selector.matches({meta.CLUSTER_LABEL: "stranger"})
 
 
 def test_other_settings_need_another_simulation(project: Path, tmp_path: Path) -> None:
