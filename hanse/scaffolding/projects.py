@@ -18,10 +18,11 @@ from federation.apps import lock as locks
 from hanse.apps import dataset_reads, host_conflicts, local_wheels, public_data
 from hanse.apps.importer import proposal as proposals
 from hanse.installed import bundled
-from hanse.partitions import image_parts, recipes, schemes, table_parts
+from hanse.partitions import image_parts, recipes, row_copies, schemes, table_parts
 from hanse.scaffolding import (
     base_models,
     example_images,
+    ignore_files,
     private_template,
     study_template,
     templates,
@@ -214,6 +215,7 @@ def create(
             if partition and table:
                 recipes.save(directory, table, scheme, for_template=predicts)
                 places = [directory / "edges" / edge / "data" for edge in partition.rows]
+                _protect_parts(directory)
                 partition.write(places)
                 if is_study:
                     partition.write_codebooks(places)
@@ -245,12 +247,17 @@ def _removed_on_failure(directory: Path) -> Iterator[None]:
         with contextlib.suppress(OSError):
             for name in ("app", "edges", _SHARED_DATA):
                 shutil.rmtree(directory / name, ignore_errors=True)
-            for name in ("README.md", "training.yaml", recipes.FILE):
+            for name in ("README.md", "training.yaml", recipes.FILE, row_copies.IGNORE_FILE):
                 (directory / name).unlink(missing_ok=True)
         for path in new_directories:
             with contextlib.suppress(OSError):
                 path.rmdir()
         raise
+
+
+def _protect_parts(directory: Path) -> None:
+    """The parts keep their usual modes, because a dataset's owner copies them to where clients read them."""
+    row_copies.protect_directory(directory / "edges", directory / row_copies.IGNORE_FILE, "/edges/*/data/")
 
 
 def _copy_example(directory: Path, name: str) -> None:
@@ -279,6 +286,7 @@ def _make_for(
     has_parts: each edge gets its own data afterwards.
     """
     _copy(proposal.directory, directory / "app", frozenset({directory.resolve()}))
+    ignore_files.copy(proposal.directory, directory / "app")
     proposal.write(directory / "app")
     training, sites = _TRAINING.format(name=name, run_config=_NO_OVERRIDES), _plain_sites(edges)
     notes = [*proposal.notes, *host_conflicts.describe_hidden_modules(directory / "app")]
@@ -327,6 +335,8 @@ def _move_data(app: Path, proposal: proposals.Proposal, target: Path) -> bool:
     root = data_at if data_at.is_dir() else data_at.parent
     paths = (path for source in sources for path in (source, *source.rglob("*")))
     files = [path for path in paths if path.is_file() and path.suffix != ".py"]
+    if files:
+        row_copies.protect_directory(target, target.parent / row_copies.IGNORE_FILE, f"/{target.name}/")
     for file in files:
         (target / file.relative_to(root)).parent.mkdir(parents=True, exist_ok=True)
         file.rename(target / file.relative_to(root))
@@ -443,6 +453,7 @@ def _create_for_images(
         places = [directory / "edges" / edge / "data" for edge in edges]
         if partition and folder:
             recipes.save(directory, folder, scheme, for_template=app is None)
+            _protect_parts(directory)
             partition.write(places)
         for number, place in enumerate(() if partition else places):
             example_images.write(place, number)

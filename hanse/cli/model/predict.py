@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import signal
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -10,10 +11,10 @@ from typing import Annotated, BinaryIO
 
 import typer
 
-from federation.system import durable
 from hanse.api_server import kube_api
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models
+from hanse.partitions import row_copies
 from hanse.session.errors import Failed, Refused
 
 
@@ -44,6 +45,8 @@ def predict(
     predicted has only the error, and the command then exits with 1 after it has written all rows. The app's
     predictor must declare `inputs` with one value per row.
 
+    Only you can read a new file, an existing one keeps its mode, and the git repository around it ignores it.
+
     Examples:
         # Score new rows with the latest simulation of a training
         hanse predict costs stays.xlsx --to scored.csv
@@ -56,11 +59,14 @@ def predict(
         raise Refused(f"--to {to} would replace the table itself; choose another file")
     if form.is_document and to is None:
         raise Refused(f"-o {form} prints only the numbers of rows; add --to FILE for the predictions")
-    session = options.session()
+    if to is not None and not to.parent.is_dir():
+        raise Refused(f"--to {to}: there is no directory {to.parent}; create it")
+    session, standard_output = options.session(), sys.stdout
+    to_resolved = to if to is None or (to.exists() and not to.is_file()) else to.resolve()
     with (
-        _opened(to) as stream,
         contextlib.redirect_stdout(sys.stderr),  # what the app prints must not end up among the rows
         local_models.loaded(session, run, in_namespace, hub_namespace, app, edge) as model,
+        _opened(to_resolved, standard_output.buffer) as stream,
     ):
         counts = scored_files.write(model.predictor, file, stream, session.reporter)
     text = f"predicted {counts.rows - counts.errors:,} of {counts.rows:,} rows"
@@ -75,16 +81,24 @@ def predict(
 
 
 @contextlib.contextmanager
-def _opened(to: Path | None) -> Iterator[BinaryIO]:
+def _opened(to: Path | None, standard_output: BinaryIO) -> Iterator[BinaryIO]:
     """A regular file is replaced only by a complete result."""
     if to is None:
-        yield sys.stdout.buffer
-        sys.stdout.buffer.flush()
+        yield standard_output
+        standard_output.flush()
     elif to.exists() and not to.is_file():
         with to.open("wb") as stream:
             yield stream
-    elif not to.parent.is_dir():
-        raise Refused(f"--to {to}: there is no directory {to.parent}; create it")
     else:
-        with durable.replacing(to.resolve()) as partial, partial.open("wb") as stream:
+        with _interrupted_by_signals(), row_copies.replace_file(to) as stream:
             yield stream
+
+
+@contextlib.contextmanager
+def _interrupted_by_signals() -> Iterator[None]:
+    """Treat the signals that would end the process like Ctrl-C, so that it removes its files."""
+    with contextlib.ExitStack() as undo:
+        for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
+            if signal.getsignal(number) is signal.SIG_DFL:
+                undo.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
+        yield

@@ -18,7 +18,7 @@ import pydantic
 from federation.api.dataset import EdgeDataset
 from federation.apps import config as app_config
 from federation.apps.errors import AppError
-from hanse.partitions import recipes
+from hanse.partitions import recipes, row_copies
 from hanse.results import setting_paths
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
@@ -108,7 +108,7 @@ def _provide_parts(project: Path, recipe: recipes.Recipe, reporter: Reporter) ->
     target = project / DIRECTORY / name
     if not target.exists():
         partition = recipe.divide(project, reporter)
-        target.parent.mkdir(exist_ok=True)
+        row_copies.protect_directory(target.parent, project / row_copies.IGNORE_FILE, f"/{DIRECTORY}/")
         with tempfile.TemporaryDirectory(prefix=".", dir=target.parent) as scratch:
             directories = [Path(scratch, name, edge) for edge in partition.rows]
             for directory in directories:

@@ -5,6 +5,8 @@ from __future__ import annotations
 import csv
 import io
 import json
+import stat
+import subprocess
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -132,3 +134,32 @@ def test_a_refusal_leaves_the_earlier_result(content: str, arguments: str, why: 
     result = terminal.hanse("predict", *arguments.split())
     assert (result.exit_code, why in " ".join(result.output.split())) == (2, True), result.output
     assert Path("out.csv").read_text() == "earlier"
+
+
+@pytest.mark.promise("The result of `hanse predict` is private, and git ignores it")
+def test_a_new_result_is_private_and_ignored_and_an_existing_one_keeps_its_mode() -> None:
+    subprocess.run(["git", "init", "-q"], check=True)
+    Path("rows.csv").write_text("name,unit price,count\na,1,2\n")
+    scored = Path("app/scored [1].csv")
+    assert terminal.hanse("predict", "run", "rows.csv", "--to", scored).exit_code == 0
+    assert stat.S_IMODE(scored.stat().st_mode) == 0o600
+    scored.chmod(0o640)
+    assert terminal.hanse("predict", "run", "rows.csv", "--to", scored).exit_code == 0
+    assert stat.S_IMODE(scored.stat().st_mode) == 0o640
+    untracked = subprocess.check_output(["git", "status", "--porcelain", "-uall"], text=True)
+    assert "rows.csv" in untracked and "scored" not in untracked
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGKILL"])
+def test_a_signal_leaves_no_rows_behind(name: str) -> None:
+    stopping = f"import os, signal, time; os.kill(os.getpid(), signal.{name}); time.sleep(600)"
+    source = Path("app/priced_rows.py")
+    source.write_text(source.read_text().replace('raise ValueError("13 is unlucky")', stopping))
+    Path("rows.csv").write_text("name,unit price,count\na,1,13\n")
+    Path("results").mkdir()
+    Path("results/scored.csv").write_text("earlier")
+    command = ["predict", "run", "rows.csv", "--app", "app", "--to", "results/scored.csv"]
+    ended = subprocess.run([sys.executable, "-m", "hanse.cli.main", *command], capture_output=True)
+    assert ended.returncode == (-9 if name == "SIGKILL" else 130), ended.stderr
+    assert {file.name: file.read_text() for file in Path("results").iterdir()} == {"scored.csv": "earlier"}
