@@ -130,6 +130,8 @@ class ClientConfig(pydantic.BaseModel):
     """Whether a script may exit with REHEARSED. A client of 0.12 rehearses only with this field."""
     promises_privacy: bool = False
     """Whether the training has spec.privacy.differentialPrivacy."""
+    is_simulated: bool = False
+    """Whether the hub's user owns the data too, so that an app's seeds need not be secret."""
 
     state_directory: pathlib.Path
     """Survives restarts of this client and is removed with the training."""

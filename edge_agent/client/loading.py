@@ -28,21 +28,39 @@ RunConfig = dict[str, app_config.Value]
 
 
 def create_randomness(config: client_config.ClientConfig) -> randomness.Randomness:
-    # The secret is not saved. Equal noise on two different results would reveal their difference.
+    seed_secret = _derive_seed_secret(config)
+    # The first secret is not saved. Equal noise on two different results would reveal their difference.
     return randomness.Randomness(
         secrets.token_bytes(randomness.SECRET_BYTES),
-        is_promised=config.promises_privacy,
-        seed_secret=_derive_seed_secret(config),
+        is_promised=config.promises_privacy or seed_secret is not None,
+        seed_secret=seed_secret,
     )
 
 
 def _derive_seed_secret(config: client_config.ClientConfig) -> bytes | None:
     """Return a secret that a client's ranks and restarts share. On a private dataset, the gate adds noise."""
-    if not config.promises_privacy or config.node_config.get(owner_settings.PRIVATE):
+    if config.node_config.get(owner_settings.PRIVATE):
+        return None
+    if not config.promises_privacy and (config.is_simulated or not _imports_opacus(config)):
         return None
     if config.state_key_file is None:
         return secrets.token_bytes(randomness.SECRET_BYTES)
     return hmac.digest(config.state_key_file.read_bytes(), b"seeds", "sha256")
+
+
+def _imports_opacus(config: client_config.ClientConfig) -> bool:
+    """Search the app as it was delivered, because the seeds must be secret before it is unpacked."""
+    try:
+        if config.app_bundle is not None:
+            files = bundle.read(bundle.read_file(config.app_bundle, config.app_digest))
+            sources = [content for name, content in files.items() if name.endswith(".py")]
+        elif config.app_directory is not None:
+            sources = [path.read_bytes() for path in config.app_directory.rglob("*.py")]
+        else:
+            sources = [path.read_bytes() for path in noise_sources.installed_files(config.client_app or "")]
+    except (app_errors.AppError, OSError):
+        return True  # loading the app reports the error
+    return any(map(noise_sources.imports_opacus, sources))
 
 
 def prepare_process(config: client_config.ClientConfig) -> None:
@@ -110,10 +128,6 @@ def import_app(config: client_config.ClientConfig, reference: str, run_config: R
     """Import the app of `prepare_app`. Raises: AppNotLoadable, AppError."""
     context = host.make_context(*compute_run_and_node_ids(config), config.node_config, run_config)
     directory = locate_directory(config)
-    if not config.promises_privacy:
-        files = directory.rglob("*.py") if directory else noise_sources.installed_files(reference)
-        if warning := noise_sources.warn_of_opacus(files):
-            log.warning("noise from the app's own seed can be subtracted", detail=warning)
     with _seed_script(config, reference, randomness.compute_public_seed(context.run_id, run_config)):
         client_app = host.load_client_app(reference, directory, context)
     secret_seeds.check()

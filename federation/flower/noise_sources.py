@@ -55,21 +55,12 @@ def find(files: Iterable[pathlib.Path]) -> OwnNoise | None:
     return OwnNoise(place, uses_python) if place else None
 
 
-def warn_of_opacus(files: Iterable[pathlib.Path]) -> str:
-    """Return a warning for a training that promises no privacy; empty unless a file imports Opacus."""
-    for file in sorted(files):
-        try:
-            source = file.read_bytes()
-            nodes = list(ast.walk(ast.parse(source))) if b"opacus" in source else []
-        except (OSError, SyntaxError, ValueError, RecursionError):
-            continue
-        if any(_imports(node, "opacus") for node in nodes):
-            return (
-                f"{file.name} uses Opacus, whose noise the hub can subtract if the app calls "
-                "torch.manual_seed; set spec.privacy.differentialPrivacy, so that each client keeps its "
-                "seeds secret"
-            )
-    return ""
+def imports_opacus(source: bytes) -> bool:
+    """Whether a module imports Opacus anywhere. One that Python cannot read does not."""
+    try:
+        return b"opacus" in source and any(_imports(node, "opacus") for node in ast.walk(ast.parse(source)))
+    except (SyntaxError, ValueError, RecursionError):
+        return False
 
 
 def installed_files(reference: str) -> list[pathlib.Path]:

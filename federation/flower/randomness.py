@@ -14,7 +14,8 @@ Each reply adds a mask that depends on its id. So a random first model does not 
 round that is repeated with other replies gets other noise. XOR commutes: replies may come on any thread.
 
 Without a promise, an app that seeds numpy or PyTorch gets stock Flower's numbers, and a warning.
-With one, a client's seeds are mixed with its secret (`secret_seeds`).
+With one, a client's seeds are mixed with its secret (`secret_seeds`). On a real edge, an app that imports
+Opacus counts as having made that promise.
 """
 
 from __future__ import annotations

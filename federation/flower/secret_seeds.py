@@ -71,7 +71,7 @@ def check() -> None:
         if problem := _problems.get(library, "it was not imported from its source files"):
             title = f"{name} {getattr(library, '__version__', '')}".strip()
             raise SeedsNotSecretError(
-                f"the training has spec.privacy.differentialPrivacy, but the hub could compute the noise of "
+                f"the app's noise must be secret, but the hub could compute the noise of "
                 f"{title}, because {problem}; pin another version of {name} in the app's dependencies"
             )
 
@@ -145,7 +145,7 @@ def _adapt_torch(undo: contextlib.ExitStack) -> None:
 
 def _seed_torch(original: _Function, seed: int) -> Any:
     generator = original(seed)
-    _set_torch_words(_derive(f"torch {int(seed)}"))
+    set_torch_words(_derive(f"torch {int(seed)}"))
     return generator
 
 
@@ -153,7 +153,7 @@ def _seed_device(original: _Function, seed: int) -> Any:
     return original(int.from_bytes(_derive(f"device {int(seed)}")[:2].tobytes()))
 
 
-def _set_torch_words(words: npt.NDArray[np.uint32]) -> None:
+def set_torch_words(words: npt.NDArray[np.uint32]) -> None:
     torch = sys.modules["torch"]
     state = torch.get_rng_state()
     state.numpy()[TORCH_WORDS].view(np.uint64)[:] = words
@@ -168,7 +168,7 @@ def _adapt_opacus(undo: contextlib.ExitStack) -> None:
 
 def _step_with_new_entropy(original: _Function, *args: Any, **kwargs: Any) -> Any:
     torch = sys.modules["torch"]
-    _set_torch_words(_derive(secrets.token_hex()))
+    set_torch_words(_derive(secrets.token_hex()))
     if torch.cuda.is_initialized():
         torch.cuda.manual_seed_all(secrets.randbits(63))
     if torch.backends.mps.is_available():

@@ -441,6 +441,7 @@ def _build_config(
         stops_when_idle=bool(assignment.idle_seconds),
         rehearses=bool(assignment.idle_seconds) and assignment.evaluates is None,
         only_evaluates=assignment.evaluates is not None,
+        is_simulated=allowed.is_simulated,
         run_config=json.loads(assignment.run_config),
         promises_privacy=json.loads(assignment.privacy).get("differentialPrivacy") is not None,
         data_revision=allowed.data_revision,

@@ -6,6 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
+import numpy as np
 import pytest
 import yaml
 from safetensors.numpy import load_file
@@ -138,6 +139,43 @@ def test_the_hub_and_the_edges_draw_alike_before_the_simulation(tmp_path: Path, 
     run = start("simulate", create(tmp_path, {"main.py": script}), "--pool", "--keep", tmp_path / "run")
     assert run.wait() == 0, run.diagnostics()
     assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx([0.0], abs=1e-9)
+
+
+SEEDED_NOISE = """
+import json, random
+import flwr as fl
+import numpy as np
+
+class Site(fl.client.NumPyClient):
+    def fit(self, parameters, config):
+        return [np.array([split, np.random.normal(), random.random()])], 1, {}
+
+class Recording(fl.server.strategy.FedAvg):
+    def aggregate_fit(self, server_round, results, failures):
+        rows = [fl.common.parameters_to_ndarrays(reply.parameters)[0].tolist() for _, reply in results]
+        with open("replies.json", "w") as file:
+            json.dump(rows, file)
+        return super().aggregate_fit(server_round, results, failures)
+
+def client_fn(context):
+    return Site().to_client()
+
+random.seed(42)
+np.random.seed(42)
+split = np.random.random()
+strategy = Recording(fraction_evaluate=0, initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(3)]))
+config = fl.server.ServerConfig(1)
+fl.simulation.start_simulation(client_fn=client_fn, num_clients=2, config=config, strategy=strategy)
+"""
+
+
+@pytest.mark.promise("The seeds of a simulation's script do not give its edges the same noise")
+def test_a_scripts_seed_decides_its_split_but_not_the_noise(tmp_path: Path, start: Starter) -> None:
+    run = start("simulate", create(tmp_path, {"main.py": SEEDED_NOISE}), "--pool", "--keep", tmp_path / "run")
+    assert run.wait() == 0, run.diagnostics()
+    first, second = json.loads((tmp_path / "run/files/replies.json").read_text())
+    assert first[0] == second[0] == np.random.RandomState(42).random()
+    assert first[1] != second[1] and first[2] != second[2]
 
 
 NUMBERED = """

@@ -17,6 +17,7 @@ import numpy as np
 import pytest
 
 from edge_agent.client import config, loading
+from federation.apps import bundle
 from federation.flower import randomness, secret_seeds, seed_probes
 from hanse.apps import script_checks
 from tests.process import federations
@@ -107,6 +108,7 @@ from federation.flower import host
 settings = config.ClientConfig.model_construct(
     promises_privacy=sys.argv[1] == "promised", state_key_file=pathlib.Path("state.key"), node_config={},
     state_directory=pathlib.Path("state"), training_namespace="lab", training_name="a", cluster="north",
+    client_app="noisy:app", is_simulated=sys.argv[1] == "simulated",
 )
 with loading.create_randomness(settings).installed():
     loading.prepare_process(settings)
@@ -161,7 +163,26 @@ def test_an_app_is_refused_if_a_library_cannot_be_adapted(tmp_path: pathlib.Path
     (tmp_path / "opacus.py").write_text("__version__ = '9.1'")
     (refusal,) = run_client(tmp_path, at_import="import opacus")
     assert refusal.startswith("at the start") and "opacus 9.1, because Hanse cannot adapt" in refusal
-    assert run_client(tmp_path, at_import="import opacus", mode="no promise") == [{}, {}]
+    assert run_client(tmp_path, at_import="import opacus", mode="simulated") == [{}, {}]
+    assert run_client(tmp_path, at_import="import opacus", mode="real") == [refusal]
+
+
+@pytest.mark.promise("On a real edge, an app that imports Opacus has secret seeds")
+@pytest.mark.parametrize("form", ["app_directory", "app_bundle"])
+@pytest.mark.parametrize(
+    ("source", "is_simulated", "is_secret"),
+    [("import opacus", False, True), ("import opacus", True, False), ("# opacus", False, False)],
+)
+def test_opacus_makes_the_seeds_of_a_real_edge_secret(
+    tmp_path: pathlib.Path, form: str, source: str, is_simulated: bool, is_secret: bool
+) -> None:
+    places = {"app_directory": tmp_path / "app", "app_bundle": tmp_path / "app.fab"}
+    places["app_directory"].mkdir()
+    (tmp_path / "app/pyproject.toml").write_text(federations.PYPROJECT)
+    (tmp_path / "app/task.py").write_text(source)
+    places["app_bundle"].write_bytes(bundle.pack(tmp_path / "app").data)
+    with start(tmp_path, promises_privacy=False, is_simulated=is_simulated, **{form: places[form]}):
+        assert (draw_with_numpy(3) != np.random.RandomState(3).normal()) == is_secret
 
 
 def test_no_reply_leaves_after_an_app_has_imported_a_library_that_escapes(tmp_path: pathlib.Path) -> None:
@@ -173,13 +194,13 @@ def test_no_reply_leaves_after_an_app_has_imported_a_library_that_escapes(tmp_pa
 
 
 @pytest.mark.torch
-@pytest.mark.parametrize("mode", ["promised", "no promise"])
-def test_a_repeated_seed_repeats_the_noise_of_opacus_only_without_a_promise(
+@pytest.mark.parametrize("mode", ["promised", "real", "simulated"])
+def test_a_repeated_seed_repeats_the_noise_of_opacus_only_in_a_simulation(
     tmp_path: pathlib.Path, mode: str
 ) -> None:
     first, second = run_client(tmp_path, body=DP_SGD, mode=mode)
     assert first["initial"] == second["initial"]
-    assert (first["trained"] == second["trained"]) == (mode == "no promise")
+    assert (first["trained"] == second["trained"]) == (mode == "simulated")
 
 
 @pytest.mark.torch
@@ -213,12 +234,10 @@ def test_a_torch_that_seeds_gpus_in_another_way_is_refused(tmp_path: pathlib.Pat
         ("# opacus", False),
     ],
 )
-def test_an_app_with_opacus_is_warned_until_it_promises_privacy(
+def test_an_app_with_opacus_is_told_that_real_runs_differ(
     tmp_path: pathlib.Path, source: str, is_warned: bool
 ) -> None:
     (tmp_path / "pyproject.toml").write_text(federations.PYPROJECT)
     (tmp_path / "task.py").write_text(source)
-    assert (
-        "set spec.privacy.differentialPrivacy" in str(script_checks.notes(tmp_path, promises_privacy=False))
-    ) == is_warned
+    assert ("runs on them differ" in str(script_checks.notes(tmp_path, promises_privacy=False))) == is_warned
     assert not script_checks.notes(tmp_path, promises_privacy=True)
