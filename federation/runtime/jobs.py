@@ -561,12 +561,14 @@ class Jobs:
         config_map = None if job is None else pods.kept_log(job, lines)
         if config_map is None:
             return
+        name, is_secret = config_map["metadata"]["name"], "data" not in config_map
         try:
-            with contextlib.suppress(errors.NotFound):
-                await self._api.delete(
-                    "ConfigMap", config_map["metadata"]["name"], entry.namespace, patience_seconds=0
-                )
-            await self._api.create(config_map)
+            for kind in ("Secret", "ConfigMap") if is_secret else ("ConfigMap",):
+                with contextlib.suppress(errors.NotFound):
+                    await self._api.delete(kind, name, entry.namespace, patience_seconds=0)
+            created = await self._api.create(config_map)
+            if is_secret:
+                await self._api.create(pods.kept_log_secret(created, lines))
         except errors.KubernetesError as error:
             _log.warning("log not kept", workload=entry.name, error=str(error))
 

@@ -224,7 +224,11 @@ def keep_log(api_version: str, kind: str, name: str, uid: str) -> dict[str, str]
 
 
 def kept_log(job: Mapping[str, Any], lines: Sequence[str]) -> Object | None:
-    """Return the ConfigMap with the last lines of a Job that ended; None if they are not to be kept."""
+    """Return the ConfigMap for the last lines of a Job that ended; None if they are not to be kept.
+
+    With KEEP_LOG the lines may quote an owner's data, so the ConfigMap is empty, and only lets those who may
+    not list Secrets find the `kept_log_secret` of the same name.
+    """
     metadata = job["metadata"]
     owner = (metadata.get("annotations") or {}).get(LOG_OWNER_ANNOTATION)
     if owner is None or not lines:
@@ -241,8 +245,25 @@ def kept_log(job: Mapping[str, Any], lines: Sequence[str]) -> Object | None:
             "labels": {**labels, MANAGED_BY: MANAGER, COMPONENT: f"{labels.get(COMPONENT, 'workload')}-log"},
             **({"ownerReferences": [json.loads(owner)]} if owner else {}),
         },
-        "data": {LOG_KEY: "".join(f"{line}\n" for line in lines)},
+        **({"data": {LOG_KEY: _join_lines(lines)}} if owner else {}),
     }
+
+
+def kept_log_secret(config_map: Mapping[str, Any], lines: Sequence[str]) -> Object:
+    """Return the Secret with the lines of a `kept_log` that was created empty. It is deleted with that."""
+    metadata = config_map["metadata"]
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": metadata["name"], "uid": metadata["uid"]}
+    return {
+        "apiVersion": "v1",
+        "kind": "Secret",
+        "metadata": {key: metadata[key] for key in ("name", "namespace", "labels")}
+        | {"ownerReferences": [owner]},
+        "data": {LOG_KEY: base64.b64encode(_join_lines(lines).encode(errors="replace")).decode()},
+    }
+
+
+def _join_lines(lines: Sequence[str]) -> str:
+    return "".join(f"{line}\n" for line in lines)
 
 
 def log_name(workload: str) -> str:

@@ -1,8 +1,8 @@
 """Reads the log of a training on a cluster: of its aggregator at the hub, or of its clients at an edge.
 
-After the end there is no pod. Then it shows the last lines, which are kept in a ConfigMap: at the hub until
-the training is deleted, at an edge for a week. The aggregator's log also has the lines that clients have
-sent.
+After the end there is no pod. Then it shows the last lines, which the hub keeps in a ConfigMap until the
+training is deleted, and an edge in a Secret for a week. The aggregator's log also has the lines that clients
+have sent.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ from federation.models.training_view import KIND
 from federation.runtime import pods
 from federation.telemetry import app_lines
 from hanse.api_server import kube_api
+from hanse.edge import client_logs
 from hanse.edge.membership import edge_manifests
 from hanse.hub import aggregator_logs, trainings
 from hanse.session.errors import Refused
@@ -163,20 +164,18 @@ async def _read_clients(
         if listed := (await api.list("Pod", edge_namespace, labels=f"{component},{of_training}")).items:
             await _read_pods(api, listed, tail, follow, functools.partial(on_line, CLIENT))
             return
-        saved_logs = (
-            await api.list("ConfigMap", edge_namespace, labels=f"{component}-log,{of_training}")
-        ).items
+        saved_logs = await client_logs.read(api, edge_namespace, f"{client_logs.LABEL},{of_training}")
     except errors.Forbidden as error:
         raise Refused(
             f"you may not read the log of {training} here. At a hub, ask for the role hanse-data-scientist "
             "in its namespace, which shows the aggregator's log. A client's log can hold data, so ask the "
-            f"edge's owner to read it; an owner needs Kubernetes' role view in namespace {edge_namespace}"
+            f"edge's owner to read it; an owner needs Kubernetes' role edit in namespace {edge_namespace}"
         ) from error
     if not saved_logs:
         raise Refused(
             f"namespace {edge_namespace} has no log of a client of {training}; the logs of ended clients "
             "stay for a week"
         )
-    for config_map in saved_logs:
-        for line in aggregator_logs.lines_in(config_map)[-tail:]:
+    for lines in saved_logs.values():
+        for line in lines[-tail:]:
             on_line(CLIENT, line)

@@ -23,7 +23,7 @@ from federation.system import durable, version
 from federation.telemetry import app_lines
 from hanse.api_server import kube_api
 from hanse.doctor import installations
-from hanse.edge import machines
+from hanse.edge import client_logs, machines
 from hanse.hub import trainings
 from hanse.session.session import Session
 from hanse.support import data_texts, redaction
@@ -129,7 +129,9 @@ async def of_cluster(session: Session, namespace: str, *, app_logs: bool) -> Bun
         await _add_settings(api, bundle, side.name, home)
         await _add_pods(api, bundle, side.name, home, "")
         if not is_hub and app_logs:
-            await _add_kept_logs(api, bundle, side.name, home, f"{pods.COMPONENT}=client-log")
+            with bundle.part("the logs of ended pods"):
+                for name, lines in (await client_logs.read(api, home)).items():
+                    bundle.add_log(f"{side.name}/logs/{name}", lines)
         elif not is_hub:
             bundle.left_out.append(_HIDDEN)
     return bundle

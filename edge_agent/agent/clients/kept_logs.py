@@ -1,7 +1,8 @@
 """Limits how long the logs of ended clients stay in the edge's namespace.
 
-A client's pod is removed with its log. The runtime keeps the last lines in a ConfigMap, so that the
-dataset's owner can read what an app did. They may contain data, and never leave the edge.
+A client's pod is removed with its log. The runtime keeps the last lines in a Secret, so that the
+dataset's owner can read what an app did. They may contain data, and never leave the edge. The agent may not
+list Secrets, so each has an empty ConfigMap of the same name.
 """
 
 from __future__ import annotations
@@ -48,7 +49,8 @@ async def prune(api: client.Client, namespace: str, now: dt.datetime) -> None:
     try:
         listing = await api.list("ConfigMap", namespace, labels=LABELS)
         for name in surplus(listing.items, now):
-            with contextlib.suppress(errors.NotFound):
-                await api.delete("ConfigMap", name, namespace)
+            for kind in ("Secret", "ConfigMap"):  # the ConfigMap last, so that a failed call is repeated
+                with contextlib.suppress(errors.NotFound):
+                    await api.delete(kind, name, namespace)
     except errors.KubernetesError as error:
         _log.warning("logs of clients not pruned", error=str(error))

@@ -68,8 +68,8 @@ rules:
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
     verbs: [get, create, patch, delete]
-  # Passes apps to clients, checks whether a dataset's ConfigMap exists, and confirms `hanse leave`. Keeps the
-  # last lines of clients that ended, and deletes them after a week. Watches the keys that policies name.
+  # Passes apps to clients, checks whether a dataset's ConfigMap exists, and confirms `hanse leave`. Lists the
+  # logs of clients that ended, so that it can delete them after a week. Watches the keys that policies name.
   # Stores the apps that the owner is to review.
   - apiGroups: [""]
     resources: [configmaps]
@@ -84,7 +84,7 @@ rules:
     resourceNames: [hanse-privacy-budgets]
     verbs: [patch]
   # Stores the agent's identity, and the passes and settings of clients. Reads the URL of the owner's webhook.
-  # Stores the key with which model servers copy their model.
+  # Stores the key with which model servers copy their model. Keeps the last lines of clients that ended.
   - apiGroups: [""]
     resources: [secrets]
     verbs: [get, create, patch, delete]

@@ -133,12 +133,15 @@ async def test_a_clients_last_lines_stay_at_its_edge_for_a_week(
         assert await shown("lab/heart") == [("client", "epoch 1"), ("client", "epoch 2")]
         with pytest.raises(Refused, match="has no log of a client of lab/other"):
             await shown("lab/other")
+        assert "epoch" not in str((await api.list("ConfigMap", NAMESPACE)).items), "the role view reads these"
         created_at = dt.datetime(2026, 3, 1, 12, tzinfo=dt.UTC)  # by this server's clock
         await kept_logs.prune(api, NAMESPACE, created_at + dt.timedelta(days=6))
         assert await shown("lab/heart")
         await kept_logs.prune(api, NAMESPACE, created_at + dt.timedelta(days=8))
         with pytest.raises(Refused, match="the logs of ended clients stay for a week"):
             await shown("lab/heart")
+        with pytest.raises(errors.NotFound):
+            await api.get("Secret", pods.log_name("client"), NAMESPACE)
 
 
 @pytest.mark.parametrize("status", [409, 429], ids=["a race for a quota", "too many requests"])
