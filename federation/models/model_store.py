@@ -27,7 +27,7 @@ import fsspec
 import fsspec.core
 
 from federation.api import model_urls
-from federation.models import cards, model_versions, object_stores, stored_models
+from federation.models import cards, model_versions, object_stores, stored_models, verified_stores
 from federation.system import durable, operating_system
 
 CARD = stored_models.CARD
@@ -386,9 +386,13 @@ def _open(url: str, key: Key, patience_seconds: float = object_stores.PATIENCE_S
             return _open_bucket(url, key, patience_seconds)
         _find_class(url, scheme)
         # Create a new instance each time, because an old connection may be dead by the next round.
-        filesystem, path = fsspec.core.url_to_fs(url, skip_instance_cache=True, **_options(key))
+        options = _options(key)
+        verified = verified_stores.open_filesystem(url, options, key.files)
+        filesystem, path = verified or fsspec.core.url_to_fs(url, skip_instance_cache=True, **options)
     except BlobError:
         raise
+    except verified_stores.NotVerified as error:
+        raise StoreFailed(url, str(error)) from None
     except object_stores.Incomplete as error:
         raise InvalidStoreError(url, _of_the_secret(str(error))) from error
     except ImportError as error:

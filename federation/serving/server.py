@@ -18,6 +18,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import functools
+import ipaddress
 import itertools
 import json
 import os
@@ -26,6 +27,7 @@ import shlex
 import socket
 import time
 import traceback
+import urllib.parse
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 
 from aiohttp import http, web
@@ -144,6 +146,8 @@ class ModelServer:
         self._answers = 0
         self._is_stopping = False
         self._tls: client_certificates.ServerTls | None = None
+        self._local_hosts: frozenset[str] = frozenset()
+        """The only names that requests may use while the server listens on loopback; otherwise empty."""
         served = web.Application(client_max_size=self._limits.body_bytes, middlewares=[self._finish])
         served.add_routes(
             [
@@ -186,6 +190,9 @@ class ModelServer:
             await web.SockSite(self._runner, both, ssl_context=context).start()
         else:
             await web.TCPSite(self._runner, host, port, ssl_context=context, reuse_address=True).start()
+        bound = {address[0] for address in self._runner.addresses}
+        if all(ipaddress.ip_address(address).is_loopback for address in bound):
+            self._local_hosts = frozenset({host.lower(), "localhost", "127.0.0.1", *bound})
         return addresses.join(host, self._runner.addresses[0][1])
 
     def close_connections(self) -> None:
@@ -358,6 +365,8 @@ class ModelServer:
     ) -> web.StreamResponse:
         """Answer errors with JSON, and close some of the connections."""
         try:
+            if self._local_hosts and self._tls is None:
+                _check_host(request, self._local_hosts)
             if self._tls is not None and request.path not in PROBES:
                 _check_certificate(request, self._tls)
             answer = await handler(request)
@@ -376,6 +385,18 @@ class ModelServer:
         if self._is_stopping or self._answers % REQUESTS_PER_CONNECTION == 0:
             answer.force_close()
         return answer
+
+
+def _check_host(request: web.Request, local_hosts: frozenset[str]) -> None:
+    """Refuse a web page whose name was pointed at this machine (DNS rebinding). Raises: RequestRefused."""
+    with contextlib.suppress(ValueError):
+        if urllib.parse.urlsplit(f"//{request.headers.get('Host', '')}").hostname in local_hosts:
+            return
+    raise RequestRefused(
+        403,
+        "the request's Host is not this machine, and the server listens only on loopback; use the address "
+        "that `hanse serve` prints, or pass it --address 0.0.0.0",
+    )
 
 
 def _check_certificate(request: web.Request, tls: client_certificates.ServerTls) -> None:

@@ -17,6 +17,15 @@ flock --nonblock 9 || { echo "another export is running; try again later" >&2; e
 trap 'rm -f "$partial"' EXIT
 trap 'exit 1' HUP INT TERM
 
+# libpq's default accepts any server, even without TLS. PGSSLMODE=disable or require opts out of the check.
+if [ -z "${PGSSLMODE:-}" ]; then
+    export PGSSLMODE=verify-full
+    # The server's CA is in the Job's Secret, in libpq's usual file, or among the public ones.
+    for authorities in /tls/ca.crt "${HOME:-}/.postgresql/root.crt" /etc/ssl/certs/ca-certificates.crt; do
+        [ ! -r "$authorities" ] || export PGSSLROOTCERT="${PGSSLROOTCERT:-$authorities}"
+    done
+fi
+
 # The same rows then give the same bytes, whatever the server's settings are.
 export PGTZ=UTC PGDATESTYLE=ISO PGCLIENTENCODING=UTF8
 # COPY takes a query without its semicolon. Only the server can tell that one from a semicolon in a string or a

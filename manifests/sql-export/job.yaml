@@ -51,8 +51,12 @@ spec:
           volumeMounts:
             - {name: export, mountPath: /export, readOnly: true}
             - {name: data, mountPath: /data}
+            - {name: tls, mountPath: /tls, readOnly: true}
       volumes:
         - name: export
           configMap: {name: cohort-export}
         - name: data
           persistentVolumeClaim: {claimName: cohort-data}
+        # ca.crt verifies the database server.
+        - name: tls
+          secret: {secretName: cohort-database-ca, optional: true}

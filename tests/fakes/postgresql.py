@@ -13,9 +13,12 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from tests.fakes import waiting
+from federation.system import durable
+from federation.trust import identity
+from tests.fakes import certificates, waiting
 from tools import debian
 
+NAME = "database.example.org"
 EXAMPLE = Path(__file__).parents[2] / "manifests/sql-export"
 _TABLES = """
 CREATE SCHEMA cdm;
@@ -61,8 +64,14 @@ def draw_cohort() -> tuple[str, str]:
 
 
 @contextlib.contextmanager
-def serve(host: str = "", within: Sequence[str] = ()) -> Iterator[dict[str, str]]:
-    """Yield the environment for its Unix socket. host: also listens there. within: enters a namespace."""
+def serve(
+    host: str = "", within: Sequence[str] = (), ca_file: Path | None = None
+) -> Iterator[dict[str, str]]:
+    """Yield the environment for its Unix socket.
+
+    host: also listens there. within: enters a namespace.
+    ca_file: gets the CA of its TLS certificate, which is for NAME. Without it, the server has no TLS.
+    """
     programs, as_nobody = find_programs(), ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
     with tempfile.TemporaryDirectory(dir="/tmp") as home:  # the server refuses root, and tmp_path is root's
         shutil.chown(home, 65534)
@@ -77,6 +86,13 @@ def serve(host: str = "", within: Sequence[str] = ()) -> Iterator[dict[str, str]
         subprocess.run([*as_nobody, *create], cwd=home, check=True, capture_output=True)
         Path(home, "pg_hba.conf").write_text("local all all trust\nhost all exporter all scram-sha-256\n")
         options = ["-D", home, "-k", home, "-h", host, "-F", "--timezone=Europe/Berlin", "--datestyle=German"]
+        if ca_file is not None:
+            issued = certificates.Authority().server(identity.CoordinatorIdentity("hanse.local"), dns=[NAME])
+            ca_file.write_bytes(issued.bundle_pem)
+            for name, content in (("server.crt", issued.chain_pem), ("server.key", issued.key_pem)):
+                durable.replace(Path(home, name), content, mode=0o600)
+                shutil.chown(Path(home, name), 65534)
+            options.append("--ssl=on")
         variables = {"PATH": f"{programs}:{os.defpath}", "PGHOST": home, "PGUSER": "postgres"}
         with subprocess.Popen([*within, *as_nobody, programs / "postgres", *options], cwd=home) as server:
             try:

@@ -120,7 +120,7 @@ def test_an_edge_trains_on_its_export_and_a_new_one_renews_no_budget(
         clusters.offer(edge, "clean", {"data": "$(MOUNT_PATH)/clean.csv"}, files=files, rules=rules)
 
     within = network.inside(layout.prefix(bare.name) + "wan").argv
-    with postgresql.serve(layout.WAN_GATEWAY, within), clusters.logs_after_a_failure():
+    with postgresql.serve(layout.WAN_GATEWAY, within, tmp_path / "ca.crt"), clusters.logs_after_a_failure():
         type_commands(set_up + export)
         allow()
         assert train("cohort") == train("clean")

@@ -130,6 +130,15 @@ async def test_metadata_and_errors_follow_the_protocol(hospitals: server.LoadedM
                 assert (answer.status, key in await answer.json()) == (status, True), place
 
 
+@pytest.mark.promise("A web page cannot query a model that is served on loopback")
+async def test_a_server_on_loopback_refuses_a_foreign_host() -> None:
+    statuses = {"localhost:1": 200, "127.0.0.1": 200, "other.example": 403, "localhost.example": 403}
+    async with server.serving(of(lambda inputs: inputs)) as url, aiohttp.ClientSession() as session:
+        for host, status in statuses.items():
+            async with session.get(f"{url}/v2", headers={"Host": host}) as answer:
+                assert answer.status == status, host
+
+
 async def test_more_work_than_the_limits_allow_is_refused() -> None:
     """Probes are answered while a prediction runs. What exceeds a limit gets an error at once."""
     has_begun, may_end = threading.Event(), threading.Event()

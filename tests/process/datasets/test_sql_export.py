@@ -136,3 +136,24 @@ def test_an_export_gives_the_model_of_a_clean_table(export, tmp_path, start) -> 
         arrays = load_file(model)
         results.append([*arrays["intercept"], *arrays["coef"].flat])
     assert results[1] == pytest.approx(results[0], abs=1e-12)
+
+
+@pytest.mark.promise("The SQL export verifies its server unless the owner opts out")
+def test_an_export_over_the_network_needs_a_verified_server(tmp_path) -> None:
+    ca_file, target = tmp_path / "ca.crt", tmp_path / "cohort.csv"
+    address = "127.0.0.77"  # another PostgreSQL may listen on 127.0.0.1
+
+    with postgresql.serve(address, ca_file=ca_file) as variables:
+
+        def succeeds(**further: str) -> bool:
+            network = {"PGHOST": postgresql.NAME, "PGHOSTADDR": address, "PGPASSWORD": "change-me"}
+            command = ["sh", postgresql.EXAMPLE / "export.sh", postgresql.EXAMPLE / "cohort.sql", target]
+            return not subprocess.run(
+                command, env=variables | network | further, capture_output=True
+            ).returncode
+
+        assert not succeeds()
+        assert not succeeds(PGSSLROOTCERT=str(ca_file), PGHOST="other.example.org")
+        assert not target.exists()
+        assert succeeds(PGSSLROOTCERT=str(ca_file))
+        assert succeeds(PGSSLMODE="require") and succeeds(PGSSLMODE="disable")
