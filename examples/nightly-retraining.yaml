@@ -1,6 +1,9 @@
 # A training, and a CronJob that starts its next run every night. Each run
 # starts from the version that the ModelService in service.yaml has accepted.
 # Without that service, remove --service from the CronJob's command.
+#
+# So that no run waits for a person, each owner's rule for this training says:
+#   approval: Automatic
 apiVersion: hanse.dev/v1alpha1
 kind: FederatedTraining
 metadata:

@@ -20,5 +20,5 @@ spec:
       limits:
         cpu: "2"
         memory: 4Gi
-      # Nothing runs until you approve it with `hanse approve`.
+      # The default: nothing runs until you approve it with `hanse approve`.
       approval: Manual

@@ -105,6 +105,7 @@ class Decider:
         if self._backend.is_simulated:
             # Its user owns the data. It has no revisions, because a resumed run has the same data elsewhere.
             return dataclasses.replace(decided, setup=setup, allows_output=True, is_simulated=True)
+        self._backend.gate.begun_trainings.note_allowed(assignment)
         try:
             revision = self._backend.gate.revisions.follow(assignment, offer)
         except revisions.DamagedRecord as error:
@@ -116,7 +117,7 @@ class Decider:
         )
 
     def build_request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
-        return decision.read_request(
+        request = decision.read_request(
             assignment,
             hub=self.hub,
             cluster=self._cluster,
@@ -124,6 +125,11 @@ class Decider:
             declared_examples=offer.examples,
             config_maps=self.declared.config_maps,
         )
+        begun_trainings, servers = self._backend.gate.begun_trainings, self._backend.servers
+        kept_rules = begun_trainings.find_kept_rules(assignment, request, self.declared.policies)
+        if not kept_rules and servers is not None:
+            kept_rules = servers.find_kept_rules(assignment)
+        return dataclasses.replace(request, kept_rules=kept_rules) if kept_rules else request
 
     def find_offer(self, dataset: str) -> offers.Offer | None:
         return next((offer for offer in self.declared.offers if offer.name == dataset), None)

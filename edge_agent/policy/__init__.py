@@ -5,6 +5,7 @@
 - `combining`: the algorithm that makes one decision from all rules. Start reading here.
 - `selection`, `checks`, `findings`: whether one rule is about a training, and whether it allows it.
 - `verdicts`: the owner's approvals and rejections. `behaviour` lists what an approval covers.
+- `kept_approvals`: work that has begun under the earlier default of `approval`.
 - `grants`: the limits and protections of an allowed training.
 - `private_data`, `privacy`: private datasets, and the mathematics of budgets and noise.
 - `reviews`, `answers`, `summaries`: sentences for the owner and for the hub.

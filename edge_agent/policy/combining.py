@@ -30,6 +30,7 @@ from collections.abc import Sequence
 from edge_agent.policy import (
     checks,
     grants,
+    kept_approvals,
     rules,
     selection,
     verdicts,
@@ -83,7 +84,7 @@ def _decide_without_halts(
             "strategy. Remove the hanse.dev/evaluates annotation from the training"
         )
         return Refused(_Reason.POLICY_DENIED, "", message)
-    ordered = _sort_rules(verdicts.mark_rejected_code(request, candidates))
+    ordered = _sort_rules(verdicts.mark_rejected_code(request, kept_approvals.waive(request, candidates)))
     # 1. A denial or a rejection overrides all other rules.
     if (veto := _find_veto(request, ordered, now)) is not None:
         return veto

@@ -42,6 +42,7 @@ class Request:
         has none.
     predictor: the function that a model server is to call instead of the app's own.
     packages: what the app's lock brings; None if it brings nothing.
+    kept_rules: policy and name of each rule whose approval this work keeps; see `kept_approvals`.
     """
 
     hub: str
@@ -70,6 +71,7 @@ class Request:
     creator: str = ""
     processes: int = 1
     idle_seconds: int = 0
+    kept_rules: tuple[tuple[str, str], ...] = ()
 
     @property
     def sorted_run_config(self) -> str:

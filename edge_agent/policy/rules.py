@@ -178,6 +178,7 @@ class Rule:
     tls_secret: str | None = None
     windows: tuple[Window, ...] | None = None
     manual_approval: bool = False
+    omits_approval: bool = False
     approved: frozenset[str] = frozenset()
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
     has_rejected_code: bool = False
@@ -274,6 +275,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         attested_members=attestation.known_members if attestation else 0,
         strategies=rule.strategies,
         manual_approval=rule.approval is api.Approval.MANUAL,
+        omits_approval=rule.omits_approval,
         approved=frozenset(approvals.names_in(policy.metadata.annotations.get(api.APPROVAL_ANNOTATION, ""))),
     )
     try:

@@ -86,15 +86,20 @@ class Doc:
 class Rule(NamedTuple):
     """One CEL rule of an object: the condition, the message if it is false, and the field that the message is
     about.
+
+    checks_new_objects: `oldSelf` is an optional value, so the rule also applies where there is no old one.
     """
 
     rule: str
     message: str
     field_path: str = ""
+    checks_new_objects: bool = False
 
-    def schema(self) -> dict[str, str]:
+    def schema(self) -> dict[str, Any]:
         """Return the rule as an entry of x-kubernetes-validations."""
-        entry = {"rule": self.rule, "message": self.message}
+        entry: dict[str, Any] = {"rule": self.rule, "message": self.message}
+        if self.checks_new_objects:
+            entry["optionalOldSelf"] = True
         return entry | {"fieldPath": self.field_path} if self.field_path else entry
 
 

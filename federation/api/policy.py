@@ -196,7 +196,8 @@ class PolicySecureAggregation(ApiModel):
             "should list the same. If a round asks n of them, (n + knownMembers) / 2, rounded down, must "
             "stay to its end. Set it to the number of all members: with fewer, the hub can subtract two "
             "rounds. Above 7, a round takes longer in large federations. Unless the rule has an egress "
-            "policy (release), metrics leave only in the last round, with 4 decimals.",
+            "policy (release), metrics leave only in the last round, with 4 decimals. A new or edited rule "
+            "must set it, so the default applies only to stored rules.",
             _ANY,
         ),
     ] = gate_terms.MINIMUM_MEMBERS
@@ -367,6 +368,9 @@ class Schedule(ApiModel):
     ]
 
 
+MISSING_KNOWN_MEMBERS = (
+    "is missing; set it to the number of all members, because with fewer the hub can isolate your update"
+)
 _NO_TRAINER = "!has(self.privacy) || !has(self.privacy.trainer)"
 
 
@@ -404,6 +408,16 @@ class PolicyRule(ApiModel):
             f"{_NO_TRAINER} || !has(self.images) || self.images.all(image, !image.contains('*'))",
             "privacy.trainer trusts the image's code too; name each image without *, or leave images out",
             ".images",
+        ),
+        # A stored rule stays valid until it is edited. The API server's own ratcheting is not enough, because
+        # before Kubernetes 1.33 it would refuse the agent's updates of the status.
+        Rule(
+            "!has(self.privacy) || !has(self.privacy.secureAggregation) || "
+            "has(self.privacy.secureAggregation.knownMembers) || "
+            "(oldSelf.hasValue() && oldSelf.value() == self)",
+            f"knownMembers {MISSING_KNOWN_MEMBERS}",
+            ".privacy.secureAggregation",
+            checks_new_objects=True,
         ),
     )
 
@@ -531,9 +545,25 @@ class PolicyRule(ApiModel):
     schedule: Annotated[
         Schedule | None, Doc("specifies when clients may run. If unset, they may run at any time.", _ANY)
     ] = None
-    approval: Annotated[Approval, Doc("specifies whether the owner must approve each training.", _ANY)] = (
-        Approval.AUTOMATIC
-    )
+    approval: Annotated[
+        Approval,
+        Doc(
+            "specifies whether the owner must approve each training with `hanse approve`. A simulation "
+            "treats an omitted value as Automatic.",
+            _ANY,
+        ),
+    ] = Approval.MANUAL
+
+    @property
+    def omits_approval(self) -> bool:
+        """Whether the rule allows trainings, and requires an approval only because that is the default."""
+        return self.effect is Effect.ALLOW and "approval" not in self.model_fields_set
+
+    @property
+    def omits_known_members(self) -> bool:
+        """Whether the rule requires secure aggregation without knownMembers, as only a stored rule may."""
+        masks = self.privacy and self.privacy.secure_aggregation
+        return masks is not None and "known_members" not in masks.model_fields_set
 
 
 class Publication(StrEnum):

@@ -698,7 +698,7 @@ class ModelOutput(ApiModel):
             "references the Secret for the store. For S3, it contains AWS_ACCESS_KEY_ID and "
             "AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION and "
             "ca.crt. For other stores, it contains options.json, a JSON object with the arguments of the "
-            "fsspec class.",
+            "fsspec class, and optionally ca.crt for FTP or known_hosts for SFTP, which verify the server.",
             Change.NEVER,
         ),
     ] = None

@@ -11,6 +11,7 @@ from hanse.doctor import (
     history_checks,
     probes,
     recovery_checks,
+    rule_checks,
     volume_checks,
 )
 from hanse.doctor.common_checks import Findings
@@ -152,6 +153,7 @@ CHECKS: dict[str, common_checks.Check] = {
     "GPUs": _gpus,
     "queues": lambda edge: common_checks.queues(edge, [edge.namespace]),
     "offers": _offers,
+    "rules": rule_checks.omissions,
     "overlaps": dataset_checks.overlapping,
     "folders": dataset_checks.folders,
     "columns": _columns,

@@ -15,9 +15,10 @@ from federation.api import dataset, policy
 from federation.system import version
 from federation.trust import credentials, directory
 from hanse.analytics import column_advice
-from hanse.doctor import dataset_checks, findings
+from hanse.doctor import dataset_checks, findings, rule_checks
 from hanse.doctor.findings import Finding, Result, failed, ok, warning
 from hanse.edge import machine_access, machines
+from hanse.edge.reviews import omitted_fields
 from hanse.session.errors import Refused
 
 _Edge = machine_access.OnMachine
@@ -169,6 +170,7 @@ _CHECKS: dict[str, Callable[[_Edge], Iterator[Finding]]] = {
     "gate": _gate,
     "file modes": _modes,
     "manifests": _manifests,
+    "rules": lambda edge: rule_checks.describe(omitted_fields.find(edge.resources())),
     "overlaps": _overlaps,
     "columns": _columns,
 }

@@ -16,7 +16,8 @@ from pathlib import Path
 
 from edge_agent.agent import config as configs
 from edge_agent.agent.clients import client_workloads
-from edge_agent.agent.machine import agent_status, machine_paths
+from edge_agent.agent.machine import agent_status, machine_paths, owner_rules
+from federation.api import sentences
 from federation.runtime.sandboxes import bubblewrap, cgroups
 from federation.system import interpreter, strict_paths, version
 from federation.telemetry import log_reasons
@@ -27,6 +28,7 @@ from federation.wire.bandwidth import rates
 from hanse.distribution import upgrades
 from hanse.edge import machine_access, machines
 from hanse.edge.membership import bandwidth_limits, edge_manifests, installed, joining
+from hanse.edge.reviews import omitted_fields
 from hanse.machine import apparmor, command_link, service
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -77,6 +79,9 @@ class MachineJoinPlan:
             yield f"  {at.owner / rates.DIRECTORY}: {summary}"
         for path in self.replaced_environments:
             yield f"Once the agent is connected, this deletes the earlier copy {path}."
+        with contextlib.suppress(owner_rules.Unusable):  # a first join has no rules yet
+            for omission in omitted_fields.find(owner_rules.load(at)):
+                yield sentences.sentence(str(omission))
 
     @property
     def outcome(self) -> str:

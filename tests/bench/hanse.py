@@ -157,6 +157,7 @@ def write_federation(directory: Path, app: Path, run_config: Mapping[str, object
     rule = {
         "name": "bench",
         "effect": "Allow",
+        "approval": "Automatic",
         "trainings": [{"namespace": "bench", "name": "*"}],
         "datasets": ["nothing"],
     }

@@ -37,7 +37,9 @@ _DECLARED = [
         "default",
         {"name": "heart-disease", "volume": {"configMap": {"name": "rows"}}},
     ),
-    resources.resource("EdgePolicy", "owner", "default", {"rules": [{"name": "all", "effect": "Allow"}]}),
+    resources.resource(
+        "EdgePolicy", "owner", "default", {"rules": [{"name": "all", "approval": "Automatic"}]}
+    ),
     {
         "apiVersion": "v1",
         "kind": "ConfigMap",

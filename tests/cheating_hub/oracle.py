@@ -13,7 +13,7 @@ RELEASE = {"arrays": ["weights"]}
 
 def rules(digests: Mapping[str, str]) -> list[dict]:
     """Return the owner's rules. `Verdicts.permit` says what they mean."""
-    team = {"trainings": [{"namespace": TEAM, "name": "*"}]}
+    team = {"trainings": [{"namespace": TEAM, "name": "*"}], "approval": "Automatic"}
     on_patients = {
         **team,
         "datasets": ["patients"],

@@ -36,6 +36,7 @@ LAB = f"dist-{CHECKOUT}"
 BY_MANIFEST, BY_CHART, MACHINE = "budapest", "cleveland", "zurich"
 TRUST_DOMAIN = "clinics.example"
 TRAINING = "cardiology/hospitals"
+AUTOMATIC = json.dumps([{"op": "add", "path": "/spec/rules/0/approval", "value": "Automatic"}])
 
 
 @pytest.fixture
@@ -106,6 +107,7 @@ def join_cluster(operator: Shell, edge: str, install: str) -> None:
         hanse join {invitation} --only-invitation | kubectl apply --server-side -f -
         kubectl -n hanse rollout status deployment/hanse-agent
         kubectl apply --server-side -k example/edges/{edge}
+        kubectl -n hanse patch edgepolicy cardiology --type json -p '{AUTOMATIC}'
         {on("hub")}
     """)
 

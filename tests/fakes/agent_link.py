@@ -194,7 +194,7 @@ POLICY = """
 apiVersion: hanse.dev/v1alpha1
 kind: EdgePolicy
 metadata: {name: owner, namespace: default}
-spec: {rules: [{name: cardiology-only, effect: %s}]}
+spec: {rules: [{name: cardiology-only, effect: %s, approval: Automatic}]}
 """
 
 

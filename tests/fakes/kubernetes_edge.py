@@ -60,7 +60,7 @@ class Cluster:
         )
 
     async def policy(self, effect: str) -> None:
-        rules = [{"name": "cardiology-only", "effect": effect}]
+        rules = [{"name": "cardiology-only", "effect": effect, "approval": "Automatic"}]
         await self.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
 
     async def until(self, kind: str, predicate: Any, labels: str = "") -> dict[str, Any]:

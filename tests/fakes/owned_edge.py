@@ -120,9 +120,9 @@ class OwnedEdge:
     def decide(self, **changes: Any) -> decision.Decision:
         """changes: of the assignment."""
         fields, head = self._fields, {"apiVersion": "v1", "kind": "ConfigMap"}
-        policy = resources.resource(
-            "EdgePolicy", "owner", "hanse", {"rules": [fields["rule"]], **fields["policy"]}
-        )
+        spec = {"rules": [fields["rule"]], **fields["policy"]}
+        spec["rules"] = resources.automatic(spec["rules"])
+        policy = resources.resource("EdgePolicy", "owner", "hanse", spec)
         policy["metadata"]["annotations"] = fields["annotations"]
         documents = [policy, resources.resource("EdgeDataset", "heart", "hanse", fields["dataset"])]
         for name, data in fields["config_maps"].items():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from federation.api import meta
@@ -37,3 +38,8 @@ def claim(name: str, namespace: str, **labels: str) -> Manifest:
         "metadata": {"name": name, "namespace": namespace, "labels": labels},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}},
     }
+
+
+def automatic(rules: Iterable[Mapping[str, Any]]) -> list[Manifest]:
+    """Return rules that need no approval, except those that set `approval` themselves."""
+    return [{"approval": "Automatic", **rule} for rule in rules]

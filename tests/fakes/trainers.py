@@ -10,7 +10,7 @@ from flwr.app import RecordDict
 from edge_agent.policy import combining, decision, private_data
 from edge_agent.policy.privacy import integer_grid
 from federation.api import dataset, policy, validation
-from tests.fakes import filtered_edge
+from tests.fakes import filtered_edge, resources
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday
 DIGEST = "sha256:" + "9f" * 32
@@ -67,7 +67,7 @@ def policy_of(*rules: dict[str, Any]) -> Any:
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": policy.EdgePolicy.INFO.kind,
         "metadata": {"name": "owner"},
-        "spec": {"rules": list(rules)},
+        "spec": {"rules": resources.automatic(rules)},
     }
     return validation.parse(manifest, "test")
 

@@ -27,7 +27,7 @@ from edge_agent.gate import routes
 from federation.audit import events, files
 from federation.kube import client, errors
 from federation.wire import assignments, hanse_pb2
-from tests.fakes import agent_link, api_server, kubernetes_edge, waiting
+from tests.fakes import agent_link, api_server, kubernetes_edge, resources, waiting
 
 NAMESPACE = "hanse"
 PATIENCE_SECONDS = 180
@@ -199,7 +199,8 @@ class WiredEdge:
         await self.apply("EdgeDataset", name, annotations, spec=usual | spec)
 
     async def allow(self, *others: dict, **rule: Any) -> None:
-        await self.apply("EdgePolicy", "owner", spec={"rules": [{"name": "research", **rule}, *others]})
+        rules = resources.automatic([{"name": "research", **rule}, *others])
+        await self.apply("EdgePolicy", "owner", spec={"rules": rules})
 
     async def find(self, kind: str, name: str) -> dict:
         with contextlib.suppress(errors.NotFound):

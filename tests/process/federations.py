@@ -269,7 +269,8 @@ def dataset(path: Path, node_config: Mapping[str, Any]) -> dict[str, Any]:
 
 def policy(rules: list[Mapping[str, Any]]) -> dict[str, Any]:
     metadata = {"name": "house-rules", "namespace": "hanse"}
-    return {"apiVersion": API, "kind": "EdgePolicy", "metadata": metadata, "spec": {"rules": rules}}
+    spec = {"rules": resources.automatic(rules)}
+    return {"apiVersion": API, "kind": "EdgePolicy", "metadata": metadata, "spec": spec}
 
 
 def allow_all() -> dict[str, Any]:

@@ -89,7 +89,7 @@ def test_an_installed_app_has_no_digest_to_be_allowed_by() -> None:
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": "EdgePolicy",
         "metadata": {"name": "p", "namespace": "hanse"},
-        "spec": {"rules": [{"name": "reviewed", "effect": "Allow", "apps": {"digests": [DIGEST]}}]},
+        "spec": {"rules": [{"name": "reviewed", "approval": "Automatic", "apps": {"digests": [DIGEST]}}]},
     }
     rules = validation.parse(document, "test")
     assert isinstance(rules, api.EdgePolicy)

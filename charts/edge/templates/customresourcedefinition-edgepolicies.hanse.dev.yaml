@@ -426,8 +426,9 @@ spec:
                                 n of them, (n + knownMembers) / 2, rounded down, must stay to its end. Set it to
                                 the number of all members: with fewer, the hub can subtract two rounds. Above 7,
                                 a round takes longer in large federations. Unless the rule has an egress policy
-                                (release), metrics leave only in the last round, with 4 decimals. Defaults to 3.
-                                Must be between 3 and 100. Can be updated at any time.'
+                                (release), metrics leave only in the last round, with 4 decimals. A new or edited
+                                rule must set it, so the default applies only to stored rules. Defaults to 3. Must
+                                be between 3 and 100. Can be updated at any time.'
                               maximum: 100
                               minimum: 3
                               type: integer
@@ -794,8 +795,9 @@ spec:
                       type: object
                       nullable: true
                     approval:
-                      description: 'approval specifies whether the owner must approve each training. Possible values:
-                        Automatic, Manual. Defaults to "Automatic". Can be updated at any time.'
+                      description: 'approval specifies whether the owner must approve each training with `hanse
+                        approve`. A simulation treats an omitted value as Automatic. Possible values: Automatic,
+                        Manual. Defaults to "Manual". Can be updated at any time.'
                       enum:
                       - Automatic
                       - Manual
@@ -827,6 +829,12 @@ spec:
                       out
                     rule: '!has(self.privacy) || !has(self.privacy.trainer) || !has(self.images) || self.images.all(image,
                       !image.contains(''*''))'
+                  - fieldPath: .privacy.secureAggregation
+                    message: knownMembers is missing; set it to the number of all members, because with fewer the
+                      hub can isolate your update
+                    optionalOldSelf: true
+                    rule: '!has(self.privacy) || !has(self.privacy.secureAggregation) || has(self.privacy.secureAggregation.knownMembers)
+                      || (oldSelf.hasValue() && oldSelf.value() == self)'
                 maxItems: 64
                 type: array
                 x-kubernetes-list-map-keys:

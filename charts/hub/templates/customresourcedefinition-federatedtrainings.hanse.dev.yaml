@@ -804,7 +804,8 @@ spec:
                     description: credentials references the Secret for the store. For S3, it contains AWS_ACCESS_KEY_ID
                       and AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN, AWS_ENDPOINT_URL, AWS_REGION
                       and ca.crt. For other stores, it contains options.json, a JSON object with the arguments of
-                      the fsspec class. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
+                      the fsspec class, and optionally ca.crt for FTP or known_hosts for SFTP, which verify the
+                      server. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                     properties:
                       secretName:
                         description: secretName is the name of a Secret in the same namespace. Required. Limited

@@ -60,6 +60,11 @@ class MachinePaths:
         return self.state / "report.json"
 
     @property
+    def stored_rules(self) -> pathlib.Path:
+        """The digests of the rules that may omit knownMembers, because they were here before the upgrade."""
+        return self.state / "stored-rules.txt"
+
+    @property
     def reviews(self) -> pathlib.Path:
         return self.state / "reviews"
 

@@ -6,8 +6,11 @@ The commands never rewrite a manifest. So its comments stay, and a tool that dep
 from __future__ import annotations
 
 import dataclasses
+import hashlib
+import json
 import pathlib
 import re
+from collections.abc import Iterable
 from typing import Any
 
 import pydantic
@@ -15,7 +18,7 @@ import pydantic
 from edge_agent.agent.machine import data_checks, machine_paths
 from edge_agent.agent.owner import owner_files
 from federation.api import dataset, errors, manifests, meta, policy, validation
-from federation.system import strict_paths
+from federation.system import durable, strict_paths
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -79,7 +82,48 @@ def load(at: machine_paths.MachinePaths) -> list[Resource]:
     names += [f"dataset {item.spec.name}" for item in resources if isinstance(item, dataset.EdgeDataset)]
     if twin := next((name for name in names if names.count(name) > 1), None):  # one may lack a protection
         raise Unusable(f"in {at.resources}: {twin} is declared twice; remove or rename one")
+    _check_known_members(at, resources)
     return [_annotated(resource, decided) for resource in resources]
+
+
+def _list_incomplete_rules(resources: Iterable[Resource]) -> dict[str, str]:
+    """Return the title of each rule that omits knownMembers, by a digest of the rule."""
+    titles = {}
+    for resource in resources:
+        for rule in resource.spec.rules if isinstance(resource, policy.EdgePolicy) else ():
+            if rule.omits_known_members:
+                content = json.dumps([resource.name, rule.manifest(defaults=False)], sort_keys=True)
+                digest = hashlib.sha256(content.encode()).hexdigest()
+                titles[digest] = f'rule "{rule.name}" of EdgePolicy {resource.name}'
+    return titles
+
+
+def _check_known_members(at: machine_paths.MachinePaths, resources: Iterable[Resource]) -> None:
+    """Refuse a new or edited rule without knownMembers, as an API server does. Raises: Unusable."""
+    if not (incomplete := _list_incomplete_rules(resources)):
+        return
+    try:
+        stored_digests = at.stored_rules.read_text("ascii", errors="replace").split()
+    except FileNotFoundError:  # the agent has not read any rule since its upgrade
+        return
+    except OSError as error:
+        raise Unusable(f"{at.stored_rules} cannot be read: {error.strerror}") from error
+    for digest, title in incomplete.items():
+        if digest not in stored_digests:
+            raise Unusable(
+                f"in {at.resources}: {title}: privacy.secureAggregation.knownMembers "
+                f"{policy.MISSING_KNOWN_MEMBERS}"
+            )
+
+
+def _record_stored_rules(at: machine_paths.MachinePaths, resources: Iterable[Resource]) -> None:
+    """Record once which rules omit knownMembers, because an agent of 0.12.0 has accepted these."""
+    try:
+        if not strict_paths.exists(at.stored_rules):
+            digests = "".join(f"{digest}\n" for digest in _list_incomplete_rules(resources))
+            durable.replace(at.stored_rules, digests.encode(), mode=0o600)
+    except OSError as error:  # an agent must start on a full disk too
+        _log.warning("stored rules not recorded", error=str(error))
 
 
 def _empty_manifests(directory: pathlib.Path) -> list[pathlib.Path]:
@@ -123,7 +167,9 @@ class Rules(owner_files.Directory):
 
     def _load(self, signature: owner_files.Signature) -> None:
         try:
-            loaded = owner_files.resources_of(load(self._at))
+            resources = load(self._at)
+            _record_stored_rules(self._at, resources)
+            loaded = owner_files.resources_of(resources)
             self._resources = dataclasses.replace(loaded, offers=data_checks.without_exposing(loaded.offers))
             self.problem = ""
         except Unusable as error:

@@ -68,6 +68,22 @@ class Environment:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class KeptApproval:
+    """What a version keeps from an agent of 0.12.0; see `edge_agent.policy.kept_approvals`.
+
+    rules: policy and name of each rule under which it needs no approval.
+    service_terms: identifies the terms on which it may be served.
+    dataset, code_digest, client_images: with which it may be evaluated.
+    """
+
+    rules: tuple[tuple[str, str], ...]
+    service_terms: str
+    dataset: str
+    code_digest: str
+    client_images: tuple[str, ...]
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class Record:
     """All that an agent stores about one service.
 
@@ -82,6 +98,7 @@ class Record:
     directories: those that Hanse has made on the claim, and that may still exist.
     personal: the models whose apps have `personal-state`. They are recorded before their evaluation.
     outdated: those of them whose client was too old to store the state, each with the image for serving it.
+    kept_approvals: by model; None in a record of 0.12.0.
     """
 
     hub: str
@@ -96,6 +113,7 @@ class Record:
     directories: tuple[str, ...] = ()
     personal: tuple[str, ...] = ()
     outdated: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    kept_approvals: Mapping[str, KeptApproval] | None = None
 
     @property
     def baseline(self) -> str:

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
+import functools
 import pathlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
@@ -22,12 +23,13 @@ from edge_agent.agent.serving import (
     choice,
     claim_layout,
     concealment,
+    kept_versions,
     schedule,
     server_pods,
     server_watch,
 )
 from edge_agent.client import config as client_config
-from edge_agent.policy import decision
+from edge_agent.policy import decision, kept_approvals
 from federation.api import conditions, kept_models, reasons
 from federation.kube import client, errors, stores
 from federation.runtime import interface, pod_environments
@@ -127,7 +129,7 @@ class ModelServers:
         for model in models:
             server = self._servers.get(model.key)
             if server is None:
-                self._servers[model.key] = self._create_server(choice.Record(hub, model))
+                self._servers[model.key] = self._create_server(choice.Record(hub, model, kept_approvals={}))
             elif (server.record.hub, server.record.wanted) != (hub, model):
                 server.record = bookkeeping.note_request(server.record, hub, model)
                 server.has_changed = True
@@ -239,6 +241,15 @@ class ModelServers:
         _log.info("model stored", name=evaluated.service, version=evaluated.version)
         self._changed.set()
 
+    def find_kept_rules(self, assignment: assignments.Assignment) -> kept_approvals.RuleNames:
+        """Return the rules under which an assignment needs no approval, as it evaluates a kept version."""
+        evaluated = assignment.evaluates
+        server = None if evaluated is None else self._servers.get((assignment.namespace, evaluated.service))
+        if evaluated is None or server is None:
+            return ()
+        name = f"{evaluated.training}.{evaluated.version}"
+        return kept_versions.find_kept_rules(server.record, name, assignment)
+
     async def environment_keys(self) -> set[str]:
         """Return the keys of the environments that stored models need, once `run` knows them."""
         await self._is_restored.wait()
@@ -288,7 +299,7 @@ class ModelServers:
             declared = await self._declared()
             try:
                 if not self._is_restored.is_set():
-                    await self._restore()
+                    await self._restore(declared)
                 for key in self._unwanted():
                     await self._remove(key)
             except errors.KubernetesError as error:
@@ -357,11 +368,11 @@ class ModelServers:
 
         Raises: KubernetesError.
         """
-        await self._restore()
+        await self._restore(owner_files.Resources())
         for key in tuple(self._servers):
             await self._remove(key)
 
-    async def _restore(self) -> None:
+    async def _restore(self, declared: owner_files.Resources) -> None:
         """Read what an earlier agent has stored. Raises: KubernetesError."""
         labels = kube_objects.selector(LABELS)
         for claim in (
@@ -375,6 +386,10 @@ class ModelServers:
                 _log.warning("record of a model server not readable", name=claim["metadata"]["name"])
                 continue
             record = dataclasses.replace(record, outdated={})  # the edge may have another default image now
+            if record.kept_approvals is None:
+                rules = kept_approvals.list_rules(declared.policies)
+                build_request = functools.partial(self._request, declared=declared)
+                record = kept_versions.take_over(record, rules, build_request)
             key = record.wanted.key
             server = self._servers.get(key)
             if server is not None:  # the hub's list arrived first
@@ -532,7 +547,7 @@ class ModelServers:
         model, stored = record.wanted, record.stored.get(name)
         environment = record.environments.get(name)
         offer = next((offer for offer in declared.offers if offer.name == model.dataset), None)
-        return decision.Request(
+        request = decision.Request(
             hub=record.hub,
             cluster=self._settings.cluster,
             namespace=model.namespace,
@@ -550,6 +565,7 @@ class ModelServers:
             predictor=model.predictor,
             packages=None if environment is None else environment.packages,
         )
+        return kept_versions.add_kept_rules(record, name, request)
 
     async def _completed(self) -> runtime_pods.Platform:
         """Return the platform with what only the API server knows."""

@@ -64,8 +64,8 @@ def approve(
 
     Run this with the edge's kubeconfig. An approval covers only the app and run config that you reviewed.
 
-    In a terminal, the command shows the review and asks you to confirm. If you also use a pipe or a
-    redirection, it requires --yes. Without any terminal, it approves immediately.
+    In a terminal, the command shows the review and asks you to confirm. Without a terminal, or with a pipe
+    or a redirection, it requires --yes.
 
     Examples:
         # List the trainings that are waiting
@@ -126,15 +126,20 @@ def approve(
 
 
 def _ask(open_reviews: Sequence[approvals.Review], *, yes: bool) -> None:
-    """Return if the owner agrees, or if no person is there. Raises: Refused.
+    """Return if the owner agrees. Raises: Refused.
 
     A question beside a pipe could be hidden, or take the keys that are meant for a pager.
     """
     if not output.is_set(output.QUIET):
         typer.echo(_text(open_reviews), err=True)
     terminals = [stream is not None and stream.isatty() for stream in (sys.stdin, sys.stdout, sys.stderr)]
-    if yes or not any(terminals):
+    if yes:
         return
+    if not any(terminals):
+        raise Refused(
+            "nothing was approved, because there is no terminal at which to ask you; read the review, and "
+            "add --yes to approve"
+        )
     if not all(terminals):
         raise Refused(
             "nothing was approved, because the command cannot prompt you while its input or output is "

@@ -168,6 +168,8 @@ def _find_fault(name: str, data: dataset.EdgeDatasetSpec, rule: policy.PolicyRul
         return "concerns other datasets"
     if rule.approval is not policy.Approval.MANUAL:
         return "does not wait for your approval"
+    if rule.omits_known_members:
+        return "requires secure aggregation without knownMembers"
     if rule.serve is not None:
         return "decides about services"
     if data.results is not None:
@@ -277,7 +279,7 @@ def note_automatic_rules(session: Session, policies: Iterable[client.Object], na
     """Name each rule that allows trainings on a dataset without a question."""
     for item in policies:
         for rule in item["spec"].get("rules", ()):
-            is_automatic = rule.get("effect") != "Deny" and rule.get("approval") != "Manual"
+            is_automatic = rule.get("effect") != "Deny" and rule.get("approval") == "Automatic"
             if is_automatic and any(globs.matches(pattern, name) for pattern in rule.get("datasets", ["*"])):
                 title = f"rule {rule['name']} of EdgePolicy {item['metadata']['name']}"
                 session.note(f"{title} allows trainings on it without asking you")

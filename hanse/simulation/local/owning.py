@@ -47,7 +47,7 @@ def about_waits(edges: Sequence[scenario.Edge], results: Path) -> Iterator[str]:
         edge.name
         for edge in edges
         if any(
-            rule.approval is policy.Approval.MANUAL
+            rule.effect is policy.Effect.ALLOW and rule.approval is policy.Approval.MANUAL
             for resource in edge.resources
             if isinstance(resource, policy.EdgePolicy)
             for rule in resource.spec.rules

@@ -24,7 +24,7 @@ from federation.api import client_settings, manifests, meta, overrides, sentence
 from federation.api.cluster import EdgeCluster
 from federation.api.dataset import EdgeDataset
 from federation.api.errors import ManifestError
-from federation.api.policy import EdgePolicy
+from federation.api.policy import MISSING_KNOWN_MEMBERS, Approval, EdgePolicy
 from federation.api.text import yaml_text
 from federation.api.training import ConfigMapSource, FederatedTraining
 from federation.apps import bundle, run_record
@@ -217,10 +217,31 @@ def _edge(path: Path) -> Edge:
             raise SimulationError(
                 f"{path}: {resource.kind} {resource.name} belongs to the hub; move it up to {path.parents[1]}"
             )
+        if isinstance(resource, EdgePolicy):
+            notes += tuple(_describe_refusals(path.name, resource))
+            resource = _with_automatic_default(resource)
         resources.append(resource)
     generated = tuple(entry for entry in loaded if entry.originals)
     files = {entry.resource.name: entry.file for entry in loaded if isinstance(entry.resource, EdgeDataset)}
     return Edge(path.name, tuple(resources), generated, dataset_files=files, notes=notes)
+
+
+def _with_automatic_default(policy: EdgePolicy) -> EdgePolicy:
+    """The user of a simulation owns its edges, so a rule waits for an approval only if it says so."""
+    rules = tuple(
+        rule.model_copy(update={"approval": Approval.AUTOMATIC}) if rule.omits_approval else rule
+        for rule in policy.spec.rules
+    )
+    return policy.model_copy(update={"spec": policy.spec.model_copy(update={"rules": rules})})
+
+
+def _describe_refusals(edge: str, policy: EdgePolicy) -> Iterator[str]:
+    for rule in policy.spec.rules:
+        if rule.omits_known_members:
+            yield (
+                f'a real edge would refuse the rule "{rule.name}" of {edge}, because '
+                f"privacy.secureAggregation.knownMembers {MISSING_KNOWN_MEMBERS}"
+            )
 
 
 @contextlib.contextmanager

@@ -12,3 +12,5 @@ spec:
           name: "*"
       datasets:
         - heart-disease
+      # Let each run that git or a schedule starts begin without `hanse approve`.
+      approval: Automatic

@@ -37,6 +37,8 @@ def test_an_edge_serves_the_examples_forecast(plant: Clusters, kubectl: Path, tm
     edge = labs.Cluster(EDGE, plant.lab.kubeconfig(EDGE), kubectl)
 
     edge.kubectl("apply", "--server-side", "-k", str(project / "edges" / EDGE))
+    automatic = json.dumps([{"op": "add", "path": "/spec/rules/0/approval", "value": "Automatic"}])
+    edge.kubectl("patch", "edgepolicy", "operations", "-n", "hanse", "--type", "json", "-p", automatic)
     projects.hanse("teams", "create", NAMESPACE, "--kubeconfig", plant.lab.kubeconfig(HUB))
     projects.hanse("apply", manifest, "--yes", "--kubeconfig", plant.lab.kubeconfig(HUB))
     assert plant.status("sensors", NAMESPACE)["phase"] == "Completed"

@@ -116,7 +116,7 @@ def test_a_study_goes_from_a_file_to_real_sites(
                 f"request at {owner}",
             )
             assert applying.poll() is None, applying.communicate()
-            review = type_as(owner, steps[owner][3])
+            review = type_as(owner, f"{steps[owner][3]} --yes")
             assert "Is heart disease more common in men" in review
             assert "Hanse's template study, unchanged" in review
             assert re.search(

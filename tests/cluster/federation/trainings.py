@@ -26,6 +26,7 @@ from hanse.lab import base
 from hanse.lab import interface as labs
 from hanse.simulation.clusters import federation
 from tests.cluster import labs as cluster_labs
+from tests.fakes import resources
 from tests.process import federations
 
 NAMESPACE = "trials"
@@ -110,7 +111,7 @@ class Clusters:
             edge,
             config_map,
             _own("EdgeDataset", dataset, "hanse", spec),
-            _own("EdgePolicy", dataset, "hanse", {"rules": list(allowed)}),
+            _own("EdgePolicy", dataset, "hanse", {"rules": resources.automatic(allowed)}),
         )
 
     def withdraw_offers(self) -> None:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import dataclasses
 import json
 import re
+from collections.abc import Iterable
 from typing import Any
 
 import pytest
@@ -48,8 +49,8 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     _, lab_up = blocks(PAGE, "1. Start the clusters")
     (install,) = blocks(PAGE, "2. Install the hub")
     join, approve = blocks(PAGE, "3. Join the edges")
-    apply, lower_and_fetch = blocks(PAGE, "4. Train")
-    start_longer, suspend, resume = blocks(PAGE, "5. Suspend and resume")
+    apply, approve_training, lower_and_fetch = blocks(PAGE, "4. Train")
+    start_longer, approve_again, suspend, resume = blocks(PAGE, "5. Suspend and resume")
     (journal,) = blocks("guide/troubleshooting.md", "What happened in each round")
     change_of_mind, restore, _ = blocks("edge/policies.md", "Stop a training")
     (leave,) = blocks("edge/join.md", "Leave")
@@ -68,6 +69,7 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
 
     scientist = dataclasses.replace(shell)
     assert re.search(r"^cardiology +hospitals ", scientist.type(apply), re.MULTILINE)
+    approve_at_edges(scientist, owners.values(), approve_training)
     waits = re.compile(r"^cardiology +hospitals +Waiting +2/3 ", re.MULTILINE)  # not yet at once
     labs.wait_for(lambda: waits.search(scientist.type("kubectl get ft -A")), f"row {waits.pattern}")
     until(
@@ -87,6 +89,7 @@ def test_the_quick_starts_work_as_written(reader: Shell) -> None:
     delete, start = start_longer.splitlines()
     scientist.type(delete)
     with dataclasses.replace(scientist).typing(start):
+        approve_at_edges(scientist, owners.values(), approve_again)
         before = until(scientist, lambda status: rounds(status) > 1)
         assert "aggregator |" in scientist.type(suspend)
         until(scientist, lambda status: status.get("phase") == "Suspended")
@@ -136,6 +139,14 @@ def test_the_tutorial_for_kind_works_as_written(reader: Shell, provider: str) ->
     assert re.search(r"^cardiology +hospitals +Waiting .* 2/3 ", printed, re.MULTILINE)
     assert len(re.findall(r"^\S*(?:aggregator|client)\S* +1/1 +Running ", printed, re.MULTILINE)) == 2
     assert (reader.directory / "hospitals" / "model.safetensors").is_file()
+
+
+def approve_at_edges(reader: Shell, owners: Iterable[Shell], commands: str) -> None:
+    for owner in owners:
+        labs.wait_for(
+            lambda owner=owner: "cardiology/hospitals" in owner.type("hanse approve"), "the request"
+        )
+    assert reader.type(commands).count("cardiology/hospitals is approved") == len(EDGES)
 
 
 def until(scientist: Shell, predicate: Any) -> dict[str, Any]:

@@ -36,7 +36,7 @@ from hanse.edge.datasets import reloads
 from hanse.edge.reviews import halts
 from hanse.session.session import Session
 from tests.chaos import proxy
-from tests.fakes import agent_link, controlplane, kubernetes_edge, trainers, waiting
+from tests.fakes import agent_link, controlplane, kubernetes_edge, resources, trainers, waiting
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container
 
 cluster = kubernetes_edge.cluster
@@ -720,7 +720,9 @@ async def test_a_reviewed_trainer_is_one_pod_with_the_owners_limits(cluster: Clu
     private = {"spec": {"privacy": {"unit": "Record", "parts": 4}}}
     await cluster.api.patch("EdgeDataset", "heart", cluster.namespace, private)
     rule = trainers.RULE | {"apps": {"digests": [agent.hub.app.digest]}, "limits": {"memory": "1Gi"}}
-    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": [rule]})
+    await cluster.apply(
+        "EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": resources.automatic([rule])}
+    )
 
     def is_trainer(workload: dict[str, Any]) -> bool:
         return not workload["metadata"]["labels"]["hanse.dev/workload"].endswith("-data")

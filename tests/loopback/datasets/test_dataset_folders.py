@@ -32,7 +32,12 @@ def control_plane() -> Iterator[controlplane.ControlPlane]:
 async def test_a_folder_that_the_kubelet_cannot_create_makes_the_dataset_unavailable(cluster, agent) -> None:
     await cluster.api.apply(resources.claim("plant", cluster.namespace))
     await cluster.dataset(persistentVolumeClaimFolder=FOLDER)
-    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": [{"name": "all"}]})
+    await cluster.apply(
+        "EdgePolicy",
+        "owner",
+        "hanse.dev/v1alpha1",
+        spec={"rules": [{"name": "all", "approval": "Automatic"}]},
+    )
     async with agent.working():
         agent.hub.want(agent.hub.assignment())
         pod = await cluster.pod()

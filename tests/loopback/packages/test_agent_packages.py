@@ -115,7 +115,7 @@ async def test_a_model_server_gets_the_environment_of_its_evaluation_while_the_o
     cluster: Cluster, agent: Agent, assignment: hanse_pb2.Assignment
 ) -> None:
     async def allow(**limits: object) -> None:
-        rules = [{"name": "cardiology-only", "serve": "Allow", **limits}]
+        rules = [{"name": "cardiology-only", "serve": "Allow", "approval": "Automatic", **limits}]
         await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
 
     async def hear(state: str) -> hanse_pb2.ServingStatus:

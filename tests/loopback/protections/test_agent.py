@@ -26,7 +26,7 @@ async def agent(edge: WiredEdge, request: pytest.FixtureRequest) -> WiredEdge:
     """Give an edge with the fields of the test's mark `sets`."""
     fields = owned_edge.read_marked(request)
     await edge.declare(**fields.pop("dataset", {}))
-    rule = {"name": "research", **fields.pop("rule", {})}
+    rule = {"name": "research", "approval": "Automatic", **fields.pop("rule", {})}
     await edge.apply("EdgePolicy", "owner", spec={"rules": [rule], **fields.pop("policy", {})})
     assert not fields
     return edge

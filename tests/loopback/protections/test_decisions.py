@@ -100,6 +100,13 @@ def test_a_rule_stops_a_training_until_the_owner_changes_it(
     assert isinstance(owned.decide(), decision.Allowed)
 
 
+@sets(rule={"approval": "Automatic"})
+def test_a_training_needs_no_approval_only_if_its_rule_says_so(owned: OwnedEdge) -> None:
+    assert isinstance(owned.decide(), decision.Allowed)
+    owned.set(rule={"approval": "Manual"})
+    assert owned.decide().reason == "ApprovalNeeded"
+
+
 @sets(rule={"apps": {"signedBy": ["board"]}})
 def test_only_the_named_key_can_sign_an_app(owned: OwnedEdge) -> None:
     keys = {name: ed25519.Ed25519PrivateKey.generate() for name in ("board", "intern")}

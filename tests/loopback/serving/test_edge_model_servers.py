@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import datetime as dt
+import json
 import pathlib
 import socket
 import subprocess
@@ -103,7 +104,7 @@ async def sources(cluster: kubernetes_edge.Cluster) -> list[dict[str, Any]]:
 
 async def policy(cluster: kubernetes_edge.Cluster, **rule: object) -> None:
     """The owner's only rule."""
-    rules = [{"name": "cardiology-only", "effect": "Allow", **rule}]
+    rules = [{"name": "cardiology-only", "effect": "Allow", "approval": "Automatic", **rule}]
     await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
 
 
@@ -372,6 +373,50 @@ async def test_an_offline_edge_asks_for_the_approval_of_its_model(
             assert "Deployment" in await left(cluster)
 
 
+@pytest.mark.promise("A model that is served at an edge keeps its approval in an upgrade")
+async def test_only_the_versions_of_an_earlier_agent_need_no_approval(
+    cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
+) -> None:
+    the_hub = agent.hub
+
+    def evaluation(version: str) -> hanse_pb2.Assignment:
+        evaluated = hanse_pb2.EvaluatedModel(service="heart", training="hospitals", version=version)
+        assignment = the_hub.assignment(evaluates=evaluated, strategy="Evaluation", rounds=1)
+        assignment.uid, assignment.name = f"again-{version}", f"again-{version}"
+        return assignment
+
+    await policy(cluster, serve="Allow")
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await evaluate(the_hub, cluster, "20")
+        await deployed(cluster, "20")
+        await hear(the_hub, "Serving", "20")
+
+    # The rule and the record become those of 0.12.0.
+    rules = [{"name": "cardiology-only", "serve": "Allow"}]
+    await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+    name = NAME + server_pods.CLAIM_SUFFIX
+    claim = await cluster.api.get("PersistentVolumeClaim", name, cluster.namespace)
+    record = json.loads(claim["metadata"]["annotations"][model_servers.RECORD_ANNOTATION])
+    del record["kept_approvals"]
+    metadata = {"annotations": {model_servers.RECORD_ANNOTATION: json.dumps(record)}}
+    await cluster.api.patch("PersistentVolumeClaim", name, cluster.namespace, {"metadata": metadata})
+
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "21")
+        assert "requires the owner's approval" in (await hear(the_hub, "Refused", "20")).message
+        assert "Deployment" in await left(cluster)
+    async with agent.working():
+        await the_hub.hear("datasets")
+        await hear(the_hub, "Refused", "20")
+        the_hub.want(evaluation("21"))
+        assert (await the_hub.hear_state("WAITING")).reason == "ApprovalNeeded"
+        the_hub.want(evaluation("20"))
+        assert "again-20" in json.dumps(await cluster.pod())
+
+
 async def test_the_policy_decides_about_the_training_and_the_image_that_run(
     cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent
 ) -> None:
@@ -411,7 +456,7 @@ async def test_the_claim_of_a_filtered_client_goes_to_no_other_data_set(
 ) -> None:
     spec = {"name": "weather", "volume": {"configMap": {"name": "heart-rows"}}}
     await cluster.apply("EdgeDataset", "weather", "hanse.dev/v1alpha1", spec=spec)
-    allow = {"effect": "Allow", "serve": "Allow"}
+    allow = {"effect": "Allow", "serve": "Allow", "approval": "Automatic"}
     rules = [
         {**allow, "name": "strict", "datasets": ["heart-disease"], "release": {}},
         {**allow, "name": "lax", "datasets": ["weather"]},
@@ -471,7 +516,10 @@ async def test_the_owner_limits_replicas_and_names_a_secret(
             {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": template["spec"]}
         )
 
-        rules = [{"name": "lax", "serve": "Allow"}, {"name": "tls", "serveTls": {"secretName": "ward"}}]
+        rules = [
+            {"name": "lax", "serve": "Allow", "approval": "Automatic"},
+            {"name": "tls", "serveTls": {"secretName": "ward"}},
+        ]
         await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
         assert "without TLS are being stopped" in (await hear(the_hub, "Starting")).message
         spec = (await cluster.api.get("Deployment", NAME, cluster.namespace))["spec"]

@@ -73,7 +73,7 @@ def test_an_owner_from_joining_to_leaving(place: Path, data: Path) -> None:
         site.until(lambda: "tiny/client_app.py" in site.hanse("approve", TRAINING, "--show"))
         assert not site.sandboxes()
 
-        site.hanse("approve", TRAINING)
+        site.hanse("approve", TRAINING, "--yes")
         (state,) = site.held()
         assert [verdict["result"] for verdict in site.document("approve", "--decided")] == ["Approved"]
         assert (site.at.resources / "numbers.yaml").read_text() == manifests

@@ -66,7 +66,7 @@ def test_the_service_from_joining_to_leaving(place: Path) -> None:
             )
             until(guest, lambda: sites.TRAINING in guest.path("/var/lib/hanse/report.json").read_text())
             until(guest, lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")))
-            guest.run(f"umask 077; sudo hanse approve {sites.TRAINING}")
+            guest.run(f"umask 077; sudo hanse approve {sites.TRAINING} --yes")
             assert guests.OWNER in guest.run("sudo hanse approve --decided")
             held(guest)
 
@@ -156,9 +156,9 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
         for name, site in others.items():
             site.join(hub.invitation(name))
             site.hanse("datasets", "offer", "heart-disease", example / "edges" / name / "data")
-            site.declare(
-                "heart-disease-policy", yaml.safe_load((example / "edges" / name / "policy.yaml").read_text())
-            )
+            policy = yaml.safe_load((example / "edges" / name / "policy.yaml").read_text())
+            policy["spec"]["rules"][0]["approval"] = "Automatic"
+            site.declare("heart-disease-policy", policy)
         with guest.booted():
             printed = ""
             for command in commands:
@@ -167,7 +167,8 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
                 if command == "sudo hanse audit show":
                     until(guest, lambda: "completedAt" in hub.status())
                     assert hub.status()["phase"] == "Completed", hub.status()
-                printed += guest.run(command.replace("hanse_…", hub.invitation("zurich")))
+                confirmed = f"{command} --yes" if command.startswith("sudo hanse approve ") else command
+                printed += guest.run(confirmed.replace("hanse_…", hub.invitation("zurich")))
     finally:
         for site in others.values():
             site.end()

@@ -1,4 +1,4 @@
-"""`hanse approve` approves nothing unasked while a person is at one of its three streams."""
+"""`hanse approve` approves nothing unasked, whichever of its three streams are terminals."""
 
 import os
 import pty
@@ -17,7 +17,7 @@ pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine]
 STREAMS = ("stdin", "stdout", "stderr")
 
 
-@pytest.mark.promise("At a terminal, nothing is approved without a typed yes or --yes")
+@pytest.mark.promise("Nothing is approved without a typed yes or --yes")
 def test_a_pipe_at_a_terminal_approves_nothing(tmp_path_factory: pytest.TempPathFactory) -> None:
     place: Path = tmp_path_factory.mktemp("m")
     (place / "data").mkdir()
@@ -42,7 +42,7 @@ def test_a_pipe_at_a_terminal_approves_nothing(tmp_path_factory: pytest.TempPath
         site.join(hub.invitation())
         site.hanse("datasets", "offer", "numbers", place / "data")
         site.until(lambda: site.document("approve"))
-        for at_terminal in (("stdin", "stderr"), ("stdin",), ("stderr",)):
+        for at_terminal in (("stdin", "stderr"), ("stdin",), ("stderr",), ()):
             assert approve(at_terminal) == 2, at_terminal
         assert site.document("approve", "--decided") == []
         assert approve(("stdin", "stderr"), "--yes") == 0

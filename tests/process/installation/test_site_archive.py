@@ -35,7 +35,7 @@ RHEL_9_GLIBC_MINOR = 34
 def approve(guest: guests.Guest, hanse: str = "hanse") -> None:
     guest.run(f"sudo chmod 755 /srv/numbers; sudo {hanse} datasets offer numbers /srv/numbers")
     services.until(guest, lambda: list(guest.path("/var/lib/hanse/reviews").glob("*.fab")))
-    guest.run(f"sudo {hanse} approve {sites.TRAINING}")
+    guest.run(f"sudo {hanse} approve {sites.TRAINING} --yes")
 
 
 def complete(guest: guests.Guest, hub: sites.Hub) -> None:

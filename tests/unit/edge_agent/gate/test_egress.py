@@ -60,8 +60,11 @@ def give_up(hold: holds.Hold) -> None:
 def outlets(tmp_path: pathlib.Path, **fields: object) -> list[egress.Egress]:
     """Of three trainings under a common limit of 1,000 bytes. The first two also have rules with `fields`."""
     rules = [
-        {"name": "all", "limits": {"egressBytesPerDay": "1000"}},
-        *({"name": name, "trainings": [{"name": name}], **fields} for name in ("heart", "lungs")),
+        {"name": "all", "approval": "Automatic", "limits": {"egressBytesPerDay": "1000"}},
+        *(
+            {"name": name, "trainings": [{"name": name}], "approval": "Automatic", **fields}
+            for name in ("heart", "lungs")
+        ),
     ]
     owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
     gate, counts = gate_access.GateAccess(tmp_path, tmp_path, tmp_path), egress.Counts(tmp_path)

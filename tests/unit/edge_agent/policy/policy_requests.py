@@ -29,7 +29,9 @@ def make_policy(*stated: dict, name: str = "owner", annotations: dict | None = N
     return api.EdgePolicy.model_validate(
         {
             "metadata": {"name": name, "annotations": annotations or {}},
-            "spec": {"rules": [{"name": "cardiology-only", **rule} for rule in stated]},
+            "spec": {
+                "rules": [{"name": "cardiology-only", "approval": "Automatic", **rule} for rule in stated]
+            },
         }
     )
 

@@ -29,7 +29,7 @@ SERVICE = dataclasses.replace(REQUEST, use=decision.Use.SERVICE, strategy="", ro
 
 
 def make_policy(*rules: dict, name: str = "owner", annotations: dict | None = None) -> api.EdgePolicy:
-    spec = {"rules": [{"name": "cardiology-only", **rule} for rule in rules]}
+    spec = {"rules": [{"name": "cardiology-only", "approval": "Automatic", **rule} for rule in rules]}
     return api.EdgePolicy.model_validate(
         {"metadata": {"name": name, "annotations": annotations or {}}, "spec": spec}
     )

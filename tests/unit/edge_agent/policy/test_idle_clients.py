@@ -21,7 +21,9 @@ AT_NIGHT = {
 
 
 def decide(idle_seconds, *rules):
-    manifest = resources.resource("EdgePolicy", "owner", "hanse", {"rules": [{"name": "all"}, *rules]})
+    manifest = resources.resource(
+        "EdgePolicy", "owner", "hanse", {"rules": resources.automatic([{"name": "all"}, *rules])}
+    )
     request = dataclasses.replace(REQUEST, idle_seconds=idle_seconds)
     noon = dt.datetime(2026, 1, 1, 12, tzinfo=dt.UTC)
     return combining.decide(request, [policy.EdgePolicy.model_validate(manifest)], noon)
@@ -56,7 +58,7 @@ def test_the_rule_in_the_manual_requires_the_field_and_admits_no_other_team() ->
 
     def decide_for(namespace, idle_seconds):
         request = dataclasses.replace(REQUEST, namespace=namespace, idle_seconds=idle_seconds)
-        return combining.decide(request, policies, dt.datetime(2026, 1, 1, tzinfo=dt.UTC))
+        return combining.decide_after_waiting(request, policies, dt.datetime(2026, 1, 1, tzinfo=dt.UTC))
 
     assert isinstance(decide_for("cardiology", 300), decision.Allowed)
     assert decide_for("cardiology", 0).reason == "LimitExceeded"

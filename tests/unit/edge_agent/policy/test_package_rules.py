@@ -21,7 +21,7 @@ def decide(request: decision.Request, **fields: Any) -> decision.Decision:
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": "EdgePolicy",
         "metadata": {"name": "owner"},
-        "spec": {"rules": [{"name": "rule", **fields}]},
+        "spec": {"rules": [{"name": "rule", "approval": "Automatic", **fields}]},
     }
     owners = validation.parse(manifest, "policy.yaml")
     assert isinstance(owners, policy.EdgePolicy)

@@ -38,7 +38,11 @@ def verdict(result: str = "Approved", day: int = 1, **changes: object) -> approv
 
 def policy(*stated: dict, verdicts: tuple = (), named: str = "") -> api.EdgePolicy:
     annotations = {approvals.ANNOTATION: approvals.annotation_of(verdicts), api.APPROVAL_ANNOTATION: named}
-    spec = {"rules": [{"name": f"rule-{number}", **rule} for number, rule in enumerate(stated)]}
+    spec = {
+        "rules": [
+            {"name": f"rule-{number}", "approval": "Automatic", **rule} for number, rule in enumerate(stated)
+        ]
+    }
     return api.EdgePolicy.model_validate(
         {"metadata": {"name": "owner", "annotations": annotations}, "spec": spec}
     )

@@ -80,7 +80,10 @@ def decide(request: decision.Request, *rules: Rule) -> decision.Decision:
     """Each rule has its own policy, so that a broken one closes no other."""
     policies = [
         policy.EdgePolicy.model_validate(
-            {"metadata": {"name": f"p{index}"}, "spec": {"rules": [{"name": f"r{index}", **rule}]}}
+            {
+                "metadata": {"name": f"p{index}"},
+                "spec": {"rules": [{"name": f"r{index}", "approval": "Automatic", **rule}]},
+            }
         )
         for index, rule in enumerate(rules)
     ]

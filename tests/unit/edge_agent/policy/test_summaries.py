@@ -3,12 +3,13 @@
 from edge_agent.policy import summaries
 from federation.api import policy
 from federation.wire import hanse_pb2, limits, offered
+from tests.fakes import resources
 
 
 def published(*rules, **spec):
     named = [{"name": f"secret-{index}", **rule} for index, rule in enumerate(rules)]
     owners = policy.EdgePolicy.model_validate(
-        {"metadata": {"name": "secret"}, "spec": {"rules": named, **spec}}
+        {"metadata": {"name": "secret"}, "spec": {"rules": resources.automatic(named), **spec}}
     )
     return summaries.describe_rules("heart", [owners], protection=None)
 

@@ -226,7 +226,7 @@ def test_a_list_without_its_last_entry_allows_nothing(place: Place) -> None:
         policies = owner_objects.read([], [stored]).policies
         return isinstance(combining.decide(REQUEST, policies, NOW), decision.Allowed)
 
-    lax = {"name": "lax"}
+    lax = {"name": "lax", "approval": "Automatic"}
     assert is_allowed(lax, lax)
     assert not is_allowed(changed(lax, place, []), changed(lax, place, []))
     assert not is_allowed(changed(lax, place), changed(lax, place, None))

@@ -88,7 +88,7 @@ def test_defaults_of_the_others() -> None:
     assert isinstance(data, dataset.EdgeDataset)
     assert (data.spec.mount_path, data.namespace) == ("/data", "default")
     rule = parsed(a_policy({"name": "all"})).spec.rules[0]
-    assert (rule.effect, rule.approval, rule.images) == (policy.Effect.ALLOW, policy.Approval.AUTOMATIC, None)
+    assert (rule.effect, rule.approval, rule.images) == (policy.Effect.ALLOW, policy.Approval.MANUAL, None)
     member = parsed({"apiVersion": meta.API_VERSION, "kind": "EdgeCluster", "metadata": {"name": "zurich"}})
     assert isinstance(member, cluster.EdgeCluster)
     assert (member.spec.acceptance, member.namespace) == (cluster.Acceptance.PENDING, None)

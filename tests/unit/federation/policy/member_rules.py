@@ -6,6 +6,7 @@ from typing import Any
 
 from edge_agent.policy import combining, decision
 from federation.api import gate_terms, policy
+from tests.fakes import resources
 
 KEYS = ("sha256:" + "1a" * 32, "sha256:" + "2b" * 32)
 REQUEST = decision.Request(
@@ -24,6 +25,8 @@ LAX, STRICT = {"name": "all"}, {"name": "masked", "privacy": {"secureAggregation
 
 
 def decide(*rules: dict[str, Any], **changes: Any) -> Any:
-    owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
+    owners = policy.EdgePolicy.model_validate(
+        {"metadata": {"name": "owner"}, "spec": {"rules": resources.automatic(rules)}}
+    )
     now = dt.datetime(2026, 1, 1, tzinfo=dt.UTC)
     return combining.decide(dataclasses.replace(REQUEST, **changes), [owners], now)

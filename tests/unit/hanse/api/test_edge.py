@@ -18,7 +18,7 @@ HOSPITALS = bundled.SIMULATIONS / "hospitals"
 def test_a_policy_is_tested_with_a_training():
     edge, zurich = hanse.Edge(), HOSPITALS / "edges" / "zurich"
     result = edge.test_policy(HOSPITALS, policies=[zurich])
-    assert (result["decision"], result["training"]) == ("Allowed", "cardiology/hospitals")
+    assert (result["decision"], result["training"]) == ("Waiting", "cardiology/hospitals")
     assert result["leaves"]
     refused = edge.test_policy(HOSPITALS, policies=[zurich], settings={"spec.dataset": "other"})
     assert refused["decision"] == "Refused"
@@ -83,7 +83,9 @@ def test_a_log_is_checked_against_the_given_key_and_predecessor(tmp_path):
 
 def test_a_policy_is_tested_with_the_given_hub_examples_and_signatures(tmp_path):
     def decide(rule: dict, **arguments) -> str:
-        policy = resources.resource("EdgePolicy", "owner", "hanse", {"rules": [{"name": "rule", **rule}]})
+        policy = resources.resource(
+            "EdgePolicy", "owner", "hanse", {"rules": [{"name": "rule", "approval": "Automatic", **rule}]}
+        )
         (tmp_path / "policy.yaml").write_text(json.dumps(policy))
         files = [tmp_path / "policy.yaml", HOSPITALS / "edges/zurich/dataset.yaml"]
         return hanse.Edge().test_policy(HOSPITALS, policies=files, **arguments)["decision"]

@@ -115,7 +115,7 @@ def test_the_owners_person_is_the_unit_of_a_new_offer(tmp_path: Path, privacy: d
 def test_only_the_owner_agrees_to_shared_noise_and_reads_its_price(tmp_path: Path) -> None:
     """The epsilons are those of dp-accounting for two thirds and one third of the variance."""
     data = {"privacy": {"unit": "Record", "noise": "Shared"}}
-    proposal = read_file(tmp_path, data, RULE | {"privacy": {"secureAggregation": {}}})
+    proposal = read_file(tmp_path, data, RULE | {"privacy": {"secureAggregation": {"knownMembers": 3}}})
     assert declare(**proposal.data).privacy.noise is None and "--share-noise" in proposal.warnings[-1]
     agreed = proposal.with_shared_noise()
     assert declare(**agreed.data).privacy.noise == "Shared"

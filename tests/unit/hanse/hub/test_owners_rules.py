@@ -40,7 +40,7 @@ RULES: list[dict[str, Any]] = [
 
 
 def policy(rule: dict[str, Any], publish: str) -> api.EdgePolicy:
-    spec = {"publish": publish, "rules": [{"name": "secret-name", **rule}]}
+    spec = {"publish": publish, "rules": [{"name": "secret-name", "approval": "Automatic", **rule}]}
     return api.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": spec})
 
 

@@ -158,3 +158,17 @@ def test_the_agents_status_stores_its_capabilities_as_earlier_versions_did() -> 
     status = agent_status.AgentStatus.model_validate_json('{"abilities": {"gpus": 2}}')
     assert status.capabilities.gpus == 2
     assert '"abilities":{' in status.model_dump_json()
+
+
+def test_only_a_rule_from_before_the_upgrade_may_omit_known_members(at: machine_paths.MachinePaths) -> None:
+    def find_problem(rule: dict) -> str:
+        federations.write_yaml(at.resources / "rules.yaml", federations.policy([rule]))
+        rules = owner_rules.Rules(at)
+        rules.read()
+        return rules.problem
+
+    stored = {"name": "masked", "privacy": {"secureAggregation": {}}}
+    assert not find_problem(stored) and not find_problem(stored)
+    assert "knownMembers is missing" in find_problem(stored | {"datasets": ["heart"]})
+    assert "knownMembers is missing" in find_problem(stored | {"name": "new"})
+    assert not find_problem({"name": "new", "privacy": {"secureAggregation": {"knownMembers": 4}}})

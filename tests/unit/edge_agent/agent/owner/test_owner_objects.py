@@ -29,7 +29,7 @@ def a_policy(name: str = "owner", **rule: Any) -> dict[str, Any]:
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": "EdgePolicy",
         "metadata": {"name": name, "namespace": "hanse", "generation": 1},
-        "spec": {"rules": [{"name": "all", **rule}]},
+        "spec": {"rules": [{"name": "all", "approval": "Automatic", **rule}]},
     }
 
 

@@ -9,6 +9,7 @@ import yaml
 from typer.testing import CliRunner
 
 from hanse.cli import root
+from tests.fakes import resources
 
 HOSPITALS = pathlib.Path(__file__).parents[5] / "simulations" / "hospitals"
 FILTERED = {
@@ -25,7 +26,7 @@ def policy_test(tmp_path):
             "apiVersion": "hanse.dev/v1alpha1",
             "kind": "EdgePolicy",
             "metadata": metadata,
-            "spec": {"rules": rules},
+            "spec": {"rules": resources.automatic(rules)},
         }
         (tmp_path / "draft.yaml").write_text(json.dumps(draft))
         files = [

@@ -27,6 +27,7 @@ from federation.api.training import read_status
 from federation.apps import bundle, signatures
 from federation.wire import assignments
 from hanse.cli import root
+from tests.fakes import resources
 
 COSIGN = pathlib.Path(__file__).parents[4] / "golden" / "cosign"
 APP = pathlib.Path("app")
@@ -88,7 +89,9 @@ def decided(*, rules=(RULE,), options="", client_app="", **changes):
         declared_examples=None,
         config_maps={"hanse-signing-keys": keys},
     )
-    owners = policy.EdgePolicy.model_validate({"metadata": {"name": "owner"}, "spec": {"rules": rules}})
+    owners = policy.EdgePolicy.model_validate(
+        {"metadata": {"name": "owner"}, "spec": {"rules": resources.automatic(rules)}}
+    )
     return combining.decide(dataclasses.replace(request, **changes), [owners], dt.datetime.now(dt.UTC))
 
 

@@ -36,7 +36,7 @@ EXAMPLES: list[tuple[dict[str, Any], str]] = [
     ({"release": {"arrays": ["bias"]}}, "Arrays named bias"),
     ({"release": {"epsilon": "1"}}, "at most epsilon 1"),
     ({"schedule": {"windows": ["Mon 1:00-2:00"]}}, "only during Mon 1:00-2:00"),
-    ({"approval": "Manual"}, "waits for your approval"),
+    ({"approval": "Automatic"}, "run without your approval"),
     ({"app_output": "Allow"}, "prints and logs leaves"),
     ({"run_config": {"fixed": {"label": "sick"}}}, 'The setting label takes only "sick".'),
 ]

@@ -1,0 +1,48 @@
+"""Lets work that an agent of 0.12.0 has allowed continue under the rules that omit `approval`.
+
+Such a rule allowed trainings without asking, and now requires an approval. When the agent first reads the
+stored state of a training or a model service, it records what that work consists of and which rules omit
+`approval`. The work needs no approval under these rules until its terms change or the owner sets the field.
+Everything else in the rules still applies, and so does a rejection.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import json
+from collections.abc import Iterable, Sequence
+
+from edge_agent.policy import rules
+from edge_agent.policy.decision import Request
+from federation.api import policy as api
+
+RuleNames = tuple[tuple[str, str], ...]
+"""The name of a policy and of its rule, for each rule."""
+
+
+def list_rules(policies: Iterable[api.EdgePolicy]) -> RuleNames:
+    """Return the rules that omit `approval`."""
+    return tuple(
+        (policy.name, rule.name) for policy in policies for rule in policy.spec.rules if rule.omits_approval
+    )
+
+
+def identify(request: Request) -> str:
+    """Return a digest of a request's terms without its rounds, which a running training may raise."""
+    run_config = json.loads(request.run_config)
+    run_config.pop("num-server-rounds", None)
+    return dataclasses.replace(request, rounds=0, run_config=json.dumps(run_config)).terms.id
+
+
+def waive(request: Request, candidates: Sequence[rules.Rule]) -> Sequence[rules.Rule]:
+    """Return the rules, without the need for an approval in those whose approval the request keeps."""
+    if not request.kept_rules:
+        return candidates
+    return [
+        dataclasses.replace(rule, manual_approval=False)
+        if rule.omits_approval
+        and not rule.has_rejected_code
+        and (rule.policy, rule.name) in request.kept_rules
+        else rule
+        for rule in candidates
+    ]
