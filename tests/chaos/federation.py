@@ -95,6 +95,8 @@ class RunProcesses:
         self._scenario = scenario.write(places, plan.shape)
         self.status: dict[str, Any] = {}
         """The training's, as the coordinator published it last."""
+        self.cluster_statuses: dict[str, dict[str, Any]] = {}
+        """Those of the EdgeClusters, by name."""
         self.asked_rounds = 0
         """Those of the manifest that the coordinator knew when the training ended; 0 where it says none."""
         self.restarts = {"coordinator": 0, "agent": 0}
@@ -245,6 +247,8 @@ class RunProcesses:
                 resource = json.loads(line).get("object", {})
             except ValueError:  # it was killed in the middle of a line
                 continue
+            if resource.get("kind") == "EdgeCluster":
+                self.cluster_statuses[resource["metadata"]["name"]] = resource.get("status") or {}
             if resource.get("kind") == "FederatedTraining" and resource.get("status"):
                 self.status = resource["status"]
                 # An edit may arrive while a status is being written, and only the next one reflects it.

@@ -68,3 +68,15 @@ def test_a_seed_from_the_clock_is_drawn_again(tmp_path: Path, start) -> None:
     weights = read_weights(resume(start, sample))
 
     assert weights == [int(weight) + samples.WEIGHTS[3] for weight in first_weights]
+
+
+def test_an_app_that_sent_a_recorded_time_diverges_and_may_restart_its_round(tmp_path: Path, start) -> None:
+    """0.9.0 gave a restarted app its earlier times. Now it has the real clock, so its config differs."""
+    refused = resume(start, samples.unpack("0.9.0-clock-sent", tmp_path / "default"))
+    assert refused.wait() == 1, refused.diagnostics()
+    assert refused.report["reason"] == "ResumeDiverged"
+    assert "RestartRound" in refused.report["message"]
+
+    sample = samples.unpack("0.9.0-clock-sent", tmp_path / "advised")
+    restarted = resume(start, sample, "--set", "spec.server.onDivergence=RestartRound")
+    assert read_weights(restarted) == LAST_WEIGHTS
