@@ -91,6 +91,8 @@ def write_training(
 class Hub:
     """It has the training of `scenario` and those of `others`, and runs on a thread of its own."""
 
+    endpoints: config.Endpoints
+
     def __init__(
         self,
         place: Path,
