@@ -58,8 +58,9 @@ def test_what_a_client_keeps_outlives_its_pod(clusters: Clusters) -> None:
     assert status["phase"] == "Completed", status
     want = clusters.ended("pods-kept")
     assert status["model"]["sha256"] == want["model"]["sha256"]
+    without_logs = f"hanse.dev/training={name},app.kubernetes.io/component!=client-log"
     for kind in ("persistentvolumeclaims", "secrets"):
         eventually(
-            lambda kind=kind: not clusters.get(edge, kind, "hanse", "-l", f"hanse.dev/training={name}"),
+            lambda kind=kind: not clusters.get(edge, kind, "hanse", "-l", without_logs),
             f"end of the {kind}",
         )

@@ -208,8 +208,11 @@ def test_kubectl_alone_is_enough_with_an_index_and_copies_take_the_wheel_from_a_
         assert status["phase"] == "Completed", status
         for cluster in (HUB, edge):
             assert clusters.kubectl(cluster, "logs", "index", "-n", "default").count(wheel[0]) == 1
-        of_training = ("-l", f"hanse.dev/training={name}")
+        kept_logs = ("-l", f"hanse.dev/training={name},app.kubernetes.io/component=client-log")
         eventually(
-            lambda: "SEES" in json.dumps(clusters.get(edge, "configmaps", "hanse", *of_training)),
+            lambda: any(
+                b"SEES" in base64.b64decode(secret["data"]["log"])
+                for secret in clusters.get(edge, "secrets", "hanse", *kept_logs)
+            ),
             "the kept log of a copy that has imported the package",
         )

@@ -168,7 +168,9 @@ def test_an_upgraded_training_ends_with_its_simulations_model(
         for edge, table in TABLES.items():
             await_agent(clusters, edge, earlier_releases.PREVIOUS_VERSION)
             node_config = NODE_CONFIG | held_rounds if edge == UPGRADED_EDGE else NODE_CONFIG
-            clusters.offer(edge, NAME, node_config, files={"data.csv": table}, rules=[RULE])
+            clusters.offer(
+                edge, NAME, node_config, files={"data.csv": table}, rules=[RULE], is_automatic=False
+            )
         apply = ("apply", project.directory, "--no-watch", "--yes", "--kubeconfig", hub)
         run_python(previous_source, "-m", "hanse.cli.main", *apply)
 

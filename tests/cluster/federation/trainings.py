@@ -90,9 +90,10 @@ class Clusters:
         files: Mapping[str, str] | None = None,
         rules: Sequence[Mapping[str, Any]] | None = None,
         volume: Manifest | None = None,
+        is_automatic: bool = True,
     ) -> None:
         """Declare a dataset of small files, or in this volume, and a policy for it that allows all, or these
-        rules.
+        rules. is_automatic: rules that omit `approval` get Automatic.
         """
         config_map = {
             "apiVersion": "v1",
@@ -111,7 +112,12 @@ class Clusters:
             edge,
             config_map,
             _own("EdgeDataset", dataset, "hanse", spec),
-            _own("EdgePolicy", dataset, "hanse", {"rules": resources.automatic(allowed)}),
+            _own(
+                "EdgePolicy",
+                dataset,
+                "hanse",
+                {"rules": resources.automatic(allowed) if is_automatic else list(allowed)},
+            ),
         )
 
     def withdraw_offers(self) -> None:

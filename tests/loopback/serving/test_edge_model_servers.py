@@ -410,7 +410,6 @@ async def test_only_the_versions_of_an_earlier_agent_need_no_approval(
         assert "Deployment" in await left(cluster)
     async with agent.working():
         await the_hub.hear("datasets")
-        await hear(the_hub, "Refused", "20")
         the_hub.want(evaluation("21"))
         assert (await the_hub.hear_state("WAITING")).reason == "ApprovalNeeded"
         the_hub.want(evaluation("20"))
