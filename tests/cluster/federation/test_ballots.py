@@ -99,12 +99,10 @@ def test_an_upgrade_continues_an_open_ballot_and_changes_no_pod(clusters: Cluste
     clusters.kubectl(OLDER, "scale", "deploy/hanse-agent", "-n", "hanse", "--replicas=0")
     await_service(clusters, lambda status: of_cluster(status, OLDER)["state"] == "NotConnected")
     clusters.kubectl(HUB, *pause, json.dumps({"spec": {"model": {"version": None}}}))
+    open_ballot = f"1 (the hub, {OLDER}), 1-2 ({UPGRADED})"
     before = await_service(
         clusters,
-        lambda status: (
-            "awaitedUntil" in of_cluster(status, OLDER)
-            and of_cluster(status, UPGRADED).get("verdicts") == {f"{NAME}.1-2": "Passed"}
-        ),
+        lambda status: status.get("versions") == open_ballot and "awaitedUntil" in of_cluster(status, OLDER),
     )
     assert before["accepted"]["version"] == "1"
 
@@ -117,10 +115,10 @@ def test_an_upgrade_continues_an_open_ballot_and_changes_no_pod(clusters: Cluste
         clusters,
         lambda status: (
             of_cluster(status, OLDER).get("awaitedUntil") not in deadlines
-            and of_cluster(status, UPGRADED).get("verdicts") == of_cluster(before, UPGRADED)["verdicts"]
+            and of_cluster(status, UPGRADED)["state"] == "Serving"
         ),
     )
-    assert (after["versions"], after["accepted"]["version"]) == (before["versions"], "1")
+    assert (after["versions"], after["accepted"]["version"]) == (open_ballot, "1")
 
     clusters.kubectl(OLDER, "scale", "deploy/hanse-agent", "-n", "hanse", "--replicas=1")
     versions.await_status(clusters, "Serving", "1-2", EDGES)
