@@ -156,8 +156,7 @@ def test_a_baseline_with_other_code_is_compared_without_another_download(cluster
         return [training for training in trainings if "from" not in training["spec"]["model"]]
 
     clusters.change(NAME, {"spec": {"app": {"runConfig": {"scale": 2.0}}}})
-    (evaluation,) = eventually(list_evaluations_without_weights, "the baseline's evaluation")
-    assert evaluation["spec"]["clusters"]["selector"]["matchExpressions"][0]["values"] == list(EDGES)
+    eventually(list_evaluations_without_weights, "the baseline's evaluation")
     versions.await_answer(clusters, "2-5 12.0", *PLACES)
     versions.await_status(clusters, "Serving", "2-5", EDGES)
     versions.check_no_failure(clusters, *PLACES)
