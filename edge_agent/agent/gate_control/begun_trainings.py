@@ -2,7 +2,9 @@
 
 Every agent stores the revision of a training's data when it first allows the training. This agent stores its
 own record before that, so a revision without a record is from 0.12.0. That also holds after a rollback and a
-second upgrade. See `edge_agent.policy.kept_approvals` for what such a training keeps.
+second upgrade. If the gate has no volume, only a running pod of 0.12.0 shows that its training has begun.
+
+See `edge_agent.policy.kept_approvals` for what such a training keeps.
 """
 
 from __future__ import annotations
@@ -51,7 +53,7 @@ class BegunTrainings:
         """Return the rules under which the request needs no approval. It blocks briefly."""
         name = client_workloads.make_name(assignment.uid, assignment.name)
         record = self._read(name)
-        if record is None and self._revisions.exists(name):
+        if record is None and self._revisions.was_allowed(name):
             record = _Record(
                 terms=kept_approvals.identify(request), rules=kept_approvals.list_rules(policies)
             )

@@ -110,9 +110,9 @@ class Revisions:
         """Return the number of a client's latest revision. It blocks briefly."""
         return (self._read(name) or Revision()).number
 
-    def exists(self, name: str) -> bool:
+    def was_allowed(self, name: str) -> bool:
         """Return whether any agent has allowed the training of this client. It blocks briefly."""
-        return self._read(name) is not None
+        return name in self._earlier_pods or self._read(name) is not None
 
     def forget(self, name: str) -> None:
         self._revisions.pop(name, None)

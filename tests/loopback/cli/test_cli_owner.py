@@ -43,7 +43,7 @@ def offer(cluster: Terminal, namespace: str, place: Path, documents: list[dict])
 @pytest.mark.parametrize(
     ("data", "rule", "fault"),
     [
-        ({}, {"name": "trial", "datasets": ["trial"]}, "does not wait for your approval"),
+        ({}, RULE | {"approval": "Automatic"}, "does not wait for your approval"),
         ({}, {"name": "trial", "approval": "Manual"}, "concerns other datasets"),
         ({}, RULE | {"datasets": ["trial", "other"]}, "concerns other datasets"),
         ({"name": "other"}, RULE, "is about the dataset other"),

@@ -275,7 +275,7 @@ def test_apply_names_everything_that_is_missing_at_once(
         "UV_HTTP_RETRIES", "0"
     )  # uv takes the damaged archive for a broken download, and waits
     app = write_app(tmp_path, "ancient", "misspelt", "survival", more='[tool.hanse]\nfiles = ["lost.npy"]')
-    (app / "study.py").write_text("import statsmodels\nopen('table.csv')\n")
+    (app / "study.py").write_text("import statsmodels\nopen('table.csv')\nopen('large.json')\n")
     (app / "table.csv").write_text("a\n")
     (app / "large.json").write_text("1" * 2**20)
 
