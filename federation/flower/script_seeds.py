@@ -2,7 +2,8 @@
 
 - Flower runs a script with `start_simulation` once, so an unseeded split of the rows is the same for the
   server and all clients. Hanse runs a copy at the hub and at each edge, so each begins with the hub's seed.
-  From that call on, each edge has fresh generators, even if the script has seeded them itself.
+  From that call on, each edge has fresh generators, even if the script has seeded them itself
+  (`secret_seeds.renew_generators`).
 - A restarted client loads its script again, which must give the same split as before. So each load of any
   other script begins with the same secret seed.
 """
@@ -12,7 +13,6 @@ from __future__ import annotations
 import contextlib
 import pathlib
 import random
-import secrets
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -22,7 +22,7 @@ import numpy as np
 from numpy.random import mtrand
 
 from federation.apps import config as app_config
-from federation.flower import host, noise_sources, randomness, secret_seeds
+from federation.flower import host, noise_sources, randomness
 from federation.system import import_hooks
 
 
@@ -50,19 +50,6 @@ def repeat_draws(secret: bytes) -> contextlib.AbstractContextManager[None]:
     mtrand.set_bit_generator(np.random.MT19937(int.from_bytes(secret[28:56])))
     torch_seed = int.from_bytes(secret[56:63])
     return _unseeding(torch_seed, lambda torch: torch.default_generator.manual_seed(torch_seed))
-
-
-def renew_generators() -> None:
-    """Give the global generators fresh entropy, whatever the script has seeded them with.
-
-    Flower runs the clients of a simulation in other processes, which the script's own seeds do not reach.
-    With those seeds, all edges would draw the same noise, and the hub, which runs the script too, knows it.
-    """
-    random.seed()
-    mtrand.set_bit_generator(np.random.MT19937())
-    if (torch := sys.modules.get("torch")) is not None:
-        torch.seed()  # of all devices, but the CPU's generator uses only 32 of its bits
-        secret_seeds.set_torch_words(np.frombuffer(secrets.token_bytes(4 * secret_seeds.WORDS), "<u4"))
 
 
 @contextlib.contextmanager

@@ -32,7 +32,7 @@ from flwr.serverapp import Grid, ServerApp
 
 from federation.apps import errors, hidden_code
 from federation.apps import scripts as app_scripts
-from federation.flower import script_seeds
+from federation.flower import secret_seeds
 
 START_FUNCTIONS: Final = {
     "flwr.server": ("start_server",),
@@ -250,7 +250,7 @@ class ClientScript(ClientApp):
         # The rest of a simulation's script needs the server's results.
         self._may_continue = name not in ("start_simulation", "run_simulation")
         if not self._may_continue:
-            script_seeds.renew_generators()
+            secret_seeds.renew_generators()
         self._client_app: ClientApp | None = arguments.get("client_app")
         if self._client_app is not None:
             self.client: Any = None  # its state is in the Context, and in the variables of its modules

@@ -26,6 +26,7 @@ from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
+from numpy.random import mtrand
 
 from federation.apps import errors
 from federation.flower import seed_probes
@@ -74,6 +75,19 @@ def check() -> None:
                 f"the app's noise must be secret, but the hub could compute the noise of "
                 f"{title}, because {problem}; pin another version of {name} in the app's dependencies"
             )
+
+
+def renew_generators() -> None:
+    """Give the global generators fresh entropy, whatever a script has seeded them with.
+
+    Flower runs the clients of a simulation in other processes, which the script's own seeds do not reach.
+    With those seeds, all edges would draw the same noise, and the hub, which runs the script too, knows it.
+    """
+    random.seed()
+    mtrand.set_bit_generator(np.random.MT19937())
+    if (torch := sys.modules.get("torch")) is not None:
+        torch.seed()  # of all devices, but the CPU's generator uses only 32 of its bits
+        _set_torch_words(np.frombuffer(secrets.token_bytes(4 * WORDS), "<u4"))
 
 
 @contextlib.contextmanager
@@ -145,7 +159,7 @@ def _adapt_torch(undo: contextlib.ExitStack) -> None:
 
 def _seed_torch(original: _Function, seed: int) -> Any:
     generator = original(seed)
-    set_torch_words(_derive(f"torch {int(seed)}"))
+    _set_torch_words(_derive(f"torch {int(seed)}"))
     return generator
 
 
@@ -153,7 +167,7 @@ def _seed_device(original: _Function, seed: int) -> Any:
     return original(int.from_bytes(_derive(f"device {int(seed)}")[:2].tobytes()))
 
 
-def set_torch_words(words: npt.NDArray[np.uint32]) -> None:
+def _set_torch_words(words: npt.NDArray[np.uint32]) -> None:
     torch = sys.modules["torch"]
     state = torch.get_rng_state()
     state.numpy()[TORCH_WORDS].view(np.uint64)[:] = words
@@ -168,7 +182,7 @@ def _adapt_opacus(undo: contextlib.ExitStack) -> None:
 
 def _step_with_new_entropy(original: _Function, *args: Any, **kwargs: Any) -> Any:
     torch = sys.modules["torch"]
-    set_torch_words(_derive(secrets.token_hex()))
+    _set_torch_words(_derive(secrets.token_hex()))
     if torch.cuda.is_initialized():
         torch.cuda.manual_seed_all(secrets.randbits(63))
     if torch.backends.mps.is_available():

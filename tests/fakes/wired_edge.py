@@ -26,6 +26,7 @@ from edge_agent.agent.sample_and_aggregate import budget_backup
 from edge_agent.gate import routes
 from federation.audit import events, files
 from federation.kube import client, errors
+from federation.runtime import pods
 from federation.wire import assignments, hanse_pb2
 from tests.fakes import agent_link, api_server, kubernetes_edge, resources, waiting
 
@@ -220,10 +221,13 @@ class WiredEdge:
         return routes.RouteDirectory(self.paths.routes).read().get(name_client(training))
 
     def list_remains(self, training: assignments.Assignment) -> list[str]:
-        """Return the kinds of all that the edge has of a training."""
+        """Return the kinds of all that the edge has of a training, except for its kept log."""
         name = name_client(training)
-        kinds = ("jobs", "persistentvolumeclaims", "secrets")
-        remains = [kind for kind in kinds if any(name in item for item in self.server.names(kind))]
+        names = {
+            kind: [item for item in self.server.names(kind) if not item.endswith(pods.log_name(""))]
+            for kind in ("jobs", "persistentvolumeclaims", "secrets")
+        }
+        remains = [kind for kind, items in names.items() if any(name in item for item in items)]
         if (self.paths.routes / name).exists():
             remains.append("credentials")
         if routes.locate_state(self.paths.gate_state, name).exists():
