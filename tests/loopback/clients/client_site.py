@@ -118,7 +118,6 @@ class Site:
             training_namespace=exchange.NAMESPACE,
             training_name=exchange.NAME,
             training_uid="u",
-            sends_error_text=True,
             aggregator_address=self.edge.address,
             aggregator_server_name=local_certificates.SERVER_NAME,
             credential_directory=self.edge.pass_.path,
@@ -127,7 +126,7 @@ class Site:
             state_directory=self.directory / "state",
             state_key_file=self.directory / "key",
             termination_log=self.directory / "termination-log",
-            **{"node_config": {"rows": "Ada"}} | settings,
+            **{"node_config": {"rows": "Ada"}, "sends_error_text": True} | settings,
         )
 
     def _stop_training_at_crash(self) -> None:

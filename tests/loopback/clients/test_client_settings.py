@@ -7,8 +7,9 @@ import signal
 import socket
 
 import pytest
-from flwr.app import Message, RecordDict
+from flwr.app import ConfigRecord, Message, RecordDict
 
+from coordinator.aggregator.driver import mailbox
 from edge_agent.client import config
 from edge_agent.gate.observations import Obstacle
 from federation.api.cluster_reasons import ClusterReason
@@ -214,3 +215,38 @@ def test_a_client_whose_app_is_busy_exits_cleanly_when_the_training_ends(site: S
         site.until(lambda: any(running.files(site.directory, "hangs")))
         site.federation.on_loop(lambda: site.federation.driver.close("TrainingEnded", "done"))
         assert process.wait() == 0
+
+
+CARELESS_APP = """
+from flwr.app import ConfigRecord, Error, Message, RecordDict
+from flwr.clientapp import ClientApp
+from federation.tables.disclosure import errors
+
+app = ClientApp(mods=[errors.redact])
+
+@app.query()
+def answer(message, context):
+    way, row = message.content["config"]["way"], context.node_config["rows"]
+    if way == "raised":
+        float(row)
+    if way == "returned":
+        return Message(Error(9, row), reply_to=message)
+    return Message(RecordDict({way: ConfigRecord({"row": row})}), reply_to=message)
+"""
+
+
+@pytest.mark.parametrize("processes", [1, pytest.param(2, marks=[pytest.mark.torch, pytest.mark.full])])
+def test_a_client_and_its_ranks_send_a_row_only_in_a_declared_record(site: Site, processes: int) -> None:
+    site.write_app(CARELESS_APP, f'{client_site.COMPONENTS}\n[tool.hanse]\nsends = ["listed"]\n')
+
+    def ask(way: str) -> Message:
+        return site.ask("query", RecordDict({"config": ConfigRecord({"way": way})}))
+
+    with site.client(processes=processes, sends_error_text=False, undeclared_records="refuse"):
+        for way in ("listed", "summary"):
+            assert ask(way).content[way]["row"] == "Ada"
+        for way in ("raised", "returned"):
+            reason = ask(way).error.reason
+            assert "hanse logs" in reason and "Ada" not in reason
+        with pytest.raises(mailbox.TrainingOverError, match="has a record that the app does not declare"):
+            ask("debug")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import json
 import re
 from collections.abc import AsyncIterator
@@ -12,6 +13,8 @@ from typing import Any
 
 import pytest
 
+from coordinator.operator.model_services.planning import evaluations
+from federation.api import meta, service
 from hanse.handout import handouts
 from tests.fakes import careless_apps, resources, terminal, waiting
 from tests.fakes.careless_apps import MARKER, MISTAKES, Mistake
@@ -51,11 +54,25 @@ class Hub:
             )
             if status.get("phase") in ("Completed", "Failed"):
                 return dict(status)
+            assert all(entry["state"] != "Refused" for entry in status.get("clusters", ())), status
             await asyncio.sleep(0.1)
 
     async def train(self, name: str, mistake: Mistake) -> dict[str, Any]:
         await self.start(name, mistake)
         return await self.wait_for_end(name)
+
+    async def evaluate(self, name: str) -> dict[str, Any]:
+        """Evaluate a training's model as a ModelService does."""
+        trained = await self._store.get("FederatedTraining", name, federations.NAMESPACE)
+        stored = trained["status"]["model"]
+        model = service.ModelInService(training=name, version="2", uri=stored["uri"])
+        owner = {"metadata": {"name": "risk", "namespace": federations.NAMESPACE, "uid": ""}}
+        evaluation = evaluations.training(
+            owner, trained, model, meta.LabelSelector(), [EDGE], 1, 0, stored["sha256"]
+        )
+        del evaluation["metadata"]["ownerReferences"]
+        await self._store.create(evaluation)
+        return await self.wait_for_end(evaluation["metadata"]["name"])
 
     async def find_markers(self) -> set[str]:
         """Return the files and the kinds of resources in which the hub has a marker."""
@@ -108,6 +125,16 @@ async def test_the_line_in_the_status_lets_the_record_leave(tmp_path: Path) -> N
         declared = await hub.train("declared", careless_apps.declare(MISTAKES["labels"], line))
         assert declared["phase"] == "Completed"
         assert await hub.find_markers()
+
+
+async def test_an_evaluation_for_a_service_omits_the_record_and_reports_it(tmp_path: Path) -> None:
+    pyproject = federations.PYPROJECT.replace("fraction-evaluate = 1.0", "fraction-evaluate = 0.0")
+    async with run_hub(tmp_path, serve="Allow") as hub:
+        await hub.train("trained", dataclasses.replace(MISTAKES["labels"], pyproject=pyproject))
+        status = await hub.evaluate("trained")
+        assert status["phase"] == "Completed", read_messages(status)
+        assert "At edge-1, the evaluation's lists, text or arrays were omitted" in read_messages(status)
+        assert await hub.find_markers() == set()
 
 
 async def test_the_text_leaves_only_while_the_owner_allows_the_apps_output(tmp_path: Path) -> None:
