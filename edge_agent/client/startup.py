@@ -172,7 +172,9 @@ class LoadedApp:
             self.script_files.resume(self.sync_files)
             if self.rehearsal.is_due:
                 self.finish_script()  # as at a stop
-                self.rehearsal.on_loaded(self.script_variables, is_rewound=self.script_files.is_rewound)
+                self.rehearsal.on_loaded(
+                    self.script_variables, has_same_files=self.script_files.has_repeated_load
+                )
 
 
 @contextlib.contextmanager

@@ -267,6 +267,18 @@ def run_undisturbed(directory: pathlib.Path, shape: str, rounds: int) -> list[st
         return [names["train"](number) for number in range(1, rounds + 1)]
 
 
+def has_repeatable_load(directory: pathlib.Path, shape: str) -> bool:
+    """Return whether a second load in plain Python leaves the files that the first one has left."""
+    directory.mkdir(parents=True)
+    (directory / "client.py").write_text(IMPORTS)
+    trees = []
+    for _ in range(2):
+        with contextlib.chdir(directory):
+            exec(f"{IMPORTS}{shape}", {})
+        trees.append({path: path.read_bytes() for path in directory.rglob("*") if path.is_file()})
+    return trees[0] == trees[1]
+
+
 DRAWS = [
     "pass",
     "np.random.shuffle(order)",

@@ -6,10 +6,11 @@ to them, and checked against their digest before they are used.
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import pathlib
 import shutil
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from edge_agent.client.scripts import listings
@@ -23,6 +24,35 @@ _BLOCK_BYTES: Final = 4096
 """What the smallest file takes on a disk. Counting it also limits the number of copies."""
 
 
+def order_loaded(listing: listings.Listing, changed: Collection[str]) -> list[str]:
+    """Return the files of a load, beginning with those that a message will most probably change.
+
+    A state is a single file, whereas data come as many files of one kind. So each file weighs as much as all
+    files with its suffix in its top folder would weigh if they had its size.
+    """
+    kinds = {name: _find_kind(name) for name, entry in listing.items() if entry.is_file}
+    counts = collections.Counter(kinds.values())
+
+    def rank(name: str) -> tuple[bool, int, str]:
+        return name not in changed, max(listing[name].size_bytes, _BLOCK_BYTES) * counts[kinds[name]], name
+
+    return sorted(kinds, key=rank)
+
+
+def order_changed(listing: listings.Listing, rewritten: Collection[str]) -> list[str]:
+    """Return the changed files: those that are written again and again by size, and then the newest ones."""
+
+    def rank(name: str) -> tuple[bool, int, str]:
+        entry = listing[name]
+        return (False, entry.size_bytes, name) if name in rewritten else (True, -entry.modified_ns, name)
+
+    return sorted((name for name, entry in listing.items() if entry.is_file), key=rank)
+
+
+def _find_kind(name: str) -> tuple[str, str]:
+    return name.partition("/")[0] if "/" in name else "", pathlib.PurePath(name).suffix
+
+
 class Copies:
     """All methods may raise OSError."""
 
@@ -32,24 +62,21 @@ class Copies:
         """The digests of the copies that this process has written or checked."""
 
     def add(
-        self, source: listings.Directory, listing: listings.Listing, preferred: Collection[str] = ()
+        self, source: listings.Directory, listing: listings.Listing, order: Sequence[str]
     ) -> listings.Listing:
-        """Copy the smallest files up to the limit, and return the listing with their digests.
-
-        Args:
-            preferred: These come first, because they have just changed and will probably change again.
-        """
-        files = [name for name, entry in listing.items() if entry.is_file]
-        files.sort(key=lambda name: (name not in preferred, listing[name].size_bytes, name))
+        """Copy the files in this order as far as they fit, and return the listing with their digests."""
         with_digests, written, remaining_bytes = dict(listing), [], COPIED_BYTES
-        for name in files:
+        for name in order:
             digest, size_bytes = "", max(listing[name].size_bytes, _BLOCK_BYTES)
-            if size_bytes <= remaining_bytes:
-                remaining_bytes -= size_bytes
-                digest = source.read_digest(name)
-                if not self.has(digest):
-                    written.append(self._write(source.path / name, digest))
-            with_digests[name] = listing[name]._replace(content=digest)
+            try:
+                if size_bytes <= remaining_bytes:
+                    digest = source.read_digest(name)
+                    if not self.has(digest):
+                        written.append(self._write(source.path / name, digest))
+                    remaining_bytes -= size_bytes
+                with_digests[name] = listing[name]._replace(content=digest)
+            except FileNotFoundError:  # a thread of the script has removed it since the scan
+                with_digests[name] = listings.REMOVED
         if written:
             durable.sync_several(self.directory, [*written, self.directory])
         return with_digests

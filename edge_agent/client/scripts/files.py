@@ -1,6 +1,6 @@
 """Treats the files in a script's directory as state, as `variables` does with its variables.
 
-1. After loading, the directory is listed, and its smallest files are copied.
+1. After loading, the directory is listed, and its files are copied up to a limit.
 2. After each message, the changed files are copied too, and their list goes into `context.state`, so that it
    is committed with the reply.
 3. A restart moves the changed files aside, restores those that loading had left, loads, and puts back the
@@ -8,7 +8,8 @@
    while loading. This discards the writes of an interrupted message, and of the code after `start_client`.
 
 If something cannot be restored, the client keeps running. A restart after a crash then touches no file and
-reports the loss, because the script's own checkpoints are its best chance.
+reports the loss, because the script's own checkpoints are its best chance. A load that leaves other files
+than the one before it, for example by appending to a table, is a loss too.
 
 The listing is among the saved state's files, where older versions delete it, so that their work is never
 taken for an interrupted message. A token ties the list in `context.state` to it.
@@ -77,9 +78,13 @@ class ScriptFiles:
         self._earlier_changes: Listing = {}
         """Those of the previous saved state, which counts until the current message is committed."""
         self._at_risk: Listing = {}
+        self._rewritten: set[str] = set()
+        """The files that a message has changed when they existed already."""
         self._has_undone = self._is_abandoned = False
         self.is_rewound = False
         """Whether the script loads on the files of its last load."""
+        self.has_repeated_load = False
+        """Whether this load has also left the files that the last one had left."""
         self.has_restored = False
         """Whether this start has met files that messages have changed."""
         self.obstacle = ""
@@ -132,6 +137,8 @@ class ScriptFiles:
         for name, entry in changes.items():
             if not directory.has(name, entry) and not arranger.can_restore(name, entry):
                 return _describe_file(name)
+        if linked := directory.hard_linked.intersection(differing):
+            return _describe_link(min(linked))
         if uncopied := {name for name in differing if not self._has_copy(earlier.listing.get(name, REMOVED))}:
             if not arranger.is_restarting:  # otherwise only an interrupted load has changed them
                 return _describe_file(min(uncopied))
@@ -186,8 +193,12 @@ class ScriptFiles:
         try:
             directory.scan()
             self._check_files_at_risk()
+            if self.is_rewound:
+                self._compare_loads()
             load.first_names = load.first_names if self.is_rewound else sorted(directory.entries)
-            load.listing = self._copies.add(directory, directory.entries)
+            load.listing = self._copies.add(
+                directory, directory.entries, copies.order_loaded(directory.entries, self._changes)
+            )
             self._write_load()
         except OSError as error:
             self.obstacle = _describe_fault(error)
@@ -197,6 +208,12 @@ class ScriptFiles:
             )
             sync_directory()
             self._arranger.discard_aside()
+
+    def _compare_loads(self) -> None:
+        differing = self._directory.list_other_files(self._load.listing)
+        self.has_repeated_load = not differing
+        if differing and (loss := f"{_describe_file(differing[0])} (each start changes it)") not in self.lost:
+            self.lost.append(loss)
 
     def _check_files_at_risk(self) -> None:
         """A load on files that were not rewound may have overwritten the work of messages."""
@@ -265,7 +282,7 @@ class ScriptFiles:
         just_changed = set(directory.list_differences(loaded | before))
         changes = before | {name: directory.entries.get(name, REMOVED) for name in just_changed}
         for name, handles in directory.handles.items():
-            if handles.write_only and not handles.can_read:
+            if directory.is_open_log(name):
                 changes[name] = OPEN_LOG
             elif name in changes or (handles.can_update and not loaded[name].content):
                 self.obstacle = f"the open file {name}"  # replacing a database could corrupt it
@@ -274,13 +291,18 @@ class ScriptFiles:
         changes = {name: entry for name, entry in changes.items() if entry != REMOVED or name in loaded}
         self.obstacle = self.obstacle or self._find_obstacle(changes, just_changed)
         if not self.obstacle:
-            self._changes = self._copies.add(directory, changes, just_changed)
+            self._rewritten |= (just_changed & before.keys()) | (changes.keys() & loaded.keys())
+            self._changes = self._copies.add(
+                directory, changes, copies.order_changed(changes, self._rewritten)
+            )
             self._copies.keep_only((loaded, self._earlier_changes, before, self._changes))
 
     def _find_obstacle(self, changes: Listing, just_changed: set[str]) -> str:
         loaded = self._load.listing
         if len(changes) > MOST_CHANGED_FILES:
             return f"more than {MOST_CHANGED_FILES:,} changed files"
+        if linked := self._directory.hard_linked.intersection(changes):
+            return _describe_link(min(linked))
         for name in sorted(changes.keys() & loaded.keys()):
             if not self._has_copy(loaded[name]) and not self._directory.has(name, loaded[name]):
                 return f"the large file {name}"
@@ -325,6 +347,10 @@ def _list_folders(listing: Listing) -> Listing:
 
 def _describe_file(name: str) -> str:
     return f"the file {name}"
+
+
+def _describe_link(name: str) -> str:
+    return f"the file {name} (it has a hard link)"
 
 
 def _describe_fault(error: OSError) -> str:

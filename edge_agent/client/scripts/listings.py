@@ -81,6 +81,8 @@ class Directory:
         self.entries: Listing = {}
         """Without digests."""
         self.handles: dict[str, Handles] = {}
+        self.hard_linked: set[str] = set()
+        """The files that have another name. Restoring one would separate it from that name."""
         self._stamps: dict[str, Stamp] = {}
         self._digests: dict[str, str] = {}
         self._scanned_ns = 0
@@ -88,7 +90,13 @@ class Directory:
     def scan(self) -> None:
         """Pipes, sockets and compiled code are no state, so they are omitted."""
         scanned_ns, statuses = time.time_ns(), _list_statuses(self.path)
-        self.entries = {name: self._describe(name, status) for name, status in statuses.items()}
+        self.entries = {}
+        for name, status in statuses.items():
+            with contextlib.suppress(FileNotFoundError):
+                self.entries[name] = self._describe(name, status)
+        self.hard_linked = {
+            name for name, status in statuses.items() if stat.S_ISREG(status.st_mode) and status.st_nlink > 1
+        }
         self.handles = _find_handles(statuses)
         stamps = {name: Stamp.of_status(status) for name, status in statuses.items()}
         self._digests = {
@@ -112,7 +120,31 @@ class Directory:
             return present.is_file or present == REMOVED
         if not is_alike(present, expected):
             return False
-        return not (expected.is_file and expected.content) or self.read_digest(name) == expected.content
+        return not expected.is_file or self._has_content(name, expected)
+
+    def list_other_files(self, expected: Listing) -> list[str]:
+        """Return the files that are new or gone or have other bytes, whatever their times.
+
+        Open logs do not count. Of a file without a digest, only the size is compared.
+        """
+        differing = []
+        for name in self.entries.keys() | expected.keys():
+            present, earlier = self.entries.get(name, REMOVED), expected.get(name, REMOVED)
+            is_alike = present.is_file and earlier.is_file and present.size_bytes == earlier.size_bytes
+            counts = (present.is_file or earlier.is_file) and not self.is_open_log(name)
+            if counts and not (is_alike and self._has_content(name, earlier)):
+                differing.append(name)
+        return sorted(differing)
+
+    def is_open_log(self, name: str) -> bool:
+        handles = self.handles.get(name, Handles())
+        return bool(handles.write_only) and not handles.can_read
+
+    def _has_content(self, name: str, expected: Entry) -> bool:
+        try:
+            return not expected.content or self.read_digest(name) == expected.content
+        except FileNotFoundError:  # a thread of the script has removed it since the scan
+            return False
 
     def list_differences(self, expected: Listing) -> list[str]:
         names = self.entries.keys() | expected.keys()

@@ -1,7 +1,7 @@
 """Restarts a script before its first message, when nothing can be lost, to see whether it can stop.
 
 The client exits with `config.REHEARSED`, and its agent starts it again as it does after an idle stop. If that
-second load fails, or creates other large variables, the client will keep running for the whole training.
+second load fails, or creates other files or large variables, the client will never stop when idle.
 
 Either way it then begins again in a fresh directory, because a second load may differ from a first one, for
 example by skipping the draws of a cached split. A client that never stops thus gives the undisturbed model.
@@ -84,13 +84,13 @@ class Rehearsal:
             self._end(has_passed=False)
             raise Restart
 
-    def on_loaded(self, loaded: variables.ScriptState, *, is_rewound: bool) -> None:
+    def on_loaded(self, loaded: variables.ScriptState, *, has_same_files: bool) -> None:
         """Call it if `is_due`, after the script has ended. Raises: Restart."""
         progress = self._progress
         large, small = loaded.list_array_digests(of_large=True), loaded.list_array_digests(of_large=False)
         if self._is_second_load:
             progress.unrepeatable = [name for name in small if small[name] != progress.small.get(name)]
-            self._end(has_passed=is_rewound and large == progress.large)
+            self._end(has_passed=has_same_files and large == progress.large)
             raise Restart
         progress.large, progress.small = large, small
         self._write()

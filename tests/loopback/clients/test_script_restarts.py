@@ -98,7 +98,8 @@ def test_a_script_that_is_stopped_and_killed_gives_the_undisturbed_results(
         site.until(lambda: replies.extend(site.federation.grid.pull_messages(message_ids)) or replies)
         got += [replies[0].content["fitres.metrics"]["result"], fit(site, 3)]
     assert got == want
-    assert site.federation.progress.is_exact and site.federation.progress.has_restarted_script
+    is_repeatable = script_shapes.has_repeatable_load(site.directory / "twice/app", beginning)
+    assert site.federation.progress.is_exact == site.federation.progress.has_restarted_script == is_repeatable
 
 
 def test_an_archive_that_stays_in_a_variable_keeps_the_client_running(site: Site) -> None:
@@ -120,8 +121,12 @@ def test_a_script_without_files_restarts_without_a_note(site: Site) -> None:
 
 @pytest.mark.parametrize(
     "second_load",
-    ["os.mkdir('results')", "if os.path.exists('a'): os._exit(3)\nos.mkdir('a')"],
-    ids=["raises", "exits"],
+    [
+        "os.mkdir('results')",
+        "if os.path.exists('a'): os._exit(3)\nos.mkdir('a')",
+        "os.system('echo 1 >> rows.csv')",
+    ],
+    ids=["raises", "exits", "appends"],
 )
 def test_a_script_that_cannot_load_twice_keeps_running_in_a_fresh_directory(site: Site, second_load) -> None:
     write_script(site, f"import os, pathlib\n{second_load}\ndef train(number): return number")

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client.scripts import copies, files
+from edge_agent.client.scripts import copies, files, listings
 from federation.system import durable
 from tests.fakes import script_shapes, sync_stamps, system_calls
 from tests.fakes.script_shapes import CREATE, FOLDER, IMPORTS, ROUND
@@ -99,7 +99,29 @@ def test_each_shape_survives_a_stop_and_a_kill(tmp_path: Path, shape: str) -> No
     script.train(3, is_killed=True)
     script.start()
     got.append(script.train(3))
-    assert (got, script.files.lost, script.files.obstacle) == (want, [], "")
+    assert (got, script.files.obstacle) == (want, "")
+    is_repeatable = script_shapes.has_repeatable_load(tmp_path / "twice/app", beginning)
+    assert (script.files.lost == []) == is_repeatable
+    assert all("(each start changes it)" in loss for loss in script.files.lost)
+
+
+@pytest.mark.parametrize(
+    ("beginning", "is_repeated"),
+    [
+        ("with open('rows.csv', 'a') as table: table.write('1,2')", False),
+        ("pathlib.Path('rows.csv').write_text('b' if isfile('rows.csv') else 'a')", False),
+        ("pathlib.Path('rows.csv').write_text('1,2')", True),
+        ("log = open('rows.csv', 'a'); print('started', file=log, flush=True)", True),
+    ],
+    ids=["appended", "other bytes", "written again", "open log"],
+)
+def test_a_load_that_leaves_other_files_is_a_loss(tmp_path: Path, beginning: str, is_repeated: bool) -> None:
+    script = Script(tmp_path, beginning)
+    for _ in range(2):
+        script.start()
+        script.answer("'log' in globals() and log.close()")
+    assert script.files.has_repeated_load == is_repeated
+    assert script.files.lost == ([] if is_repeated else ["the file rows.csv (each start changes it)"])
 
 
 CHANGES = {
@@ -210,8 +232,21 @@ def test_an_open_log_keeps_its_lines_and_its_handle(tmp_path: Path, mode: str) -
         ("import numpy; held = numpy.memmap('a', 'i1', 'w+', shape=9)", "held[3] = 1", "the open file a"),
         (f"open('a', 'a').close(); isfile('b') or pathlib.Path('a').write_text('{LARGE}')", "", ""),
         (f"pathlib.Path('a').write_text('{LARGE}')", "os.truncate('a', 1)", "the large file a"),
+        (
+            "open('a', 'w').close(); os.link('a', 'b')",
+            "os.truncate('b', 1)",
+            "the file a (it has a hard link)",
+        ),
+        ("open('a', 'w').close(); os.link('a', 'b')", "", ""),
     ],
-    ids=["database", "memory map", "unchanged large file", "changed large file"],
+    ids=[
+        "database",
+        "memory map",
+        "unchanged large file",
+        "changed large file",
+        "changed link",
+        "unchanged link",
+    ],
 )
 def test_what_cannot_be_restored_keeps_the_client_running_and_is_reported_after_a_crash(
     tmp_path: Path, beginning: str, message: str, obstacle: str
@@ -250,6 +285,61 @@ def test_the_file_that_each_message_changes_keeps_its_copy_among_many_checkpoint
     script.start()
     assert ((script.directory / "b").stat().st_size, script.files.lost) == (20_002, [])
     assert sum(copy.stat().st_size for copy in (tmp_path / "script/copies").iterdir()) < 3 * 50_000
+
+
+@pytest.mark.usefixtures("small_limit")
+@pytest.mark.parametrize("evaluation", ["pass", "pathlib.Path('scores').write_text('x' * 40_000)"])
+def test_an_evaluation_does_not_cost_the_state_its_copy(tmp_path: Path, evaluation: str) -> None:
+    script = Script(tmp_path, FOLDER)
+    script.start()
+    for number in range(6):
+        state = f"pathlib.Path('b').write_text('x' * 20_000 + '{number}')"
+        script.answer(f"{state}; pathlib.Path('{number}').write_text('{number}' * 12_000)")
+        script.answer(evaluation)
+    script.answer("os.remove('b')", is_killed=True)
+    script.start()
+    assert ((script.directory / "b").read_text()[-2:], script.files.lost) == ("x5", [])
+
+
+@pytest.mark.usefixtures("small_limit")
+@pytest.mark.parametrize("image", ["{0}.png", "images/{0}.npy", "images/{0}/0.png"])
+def test_many_small_files_of_the_load_do_not_cost_the_state_its_copy(tmp_path: Path, image: str) -> None:
+    unpack = f"for path in map(pathlib.Path, map({image!r}.format, range(40))):\n"
+    unpack += "    path.parent.mkdir(parents=True, exist_ok=True); path.write_text('image')\n"
+    script = Script(tmp_path, f"{unpack}pathlib.Path('state.npy').write_text('x' * 8_000)")
+    script.start()
+    script.answer("pathlib.Path('state.npy').write_text('y' * 8_000)")
+    assert script.files.obstacle == ""
+
+
+def test_an_interrupted_change_of_a_hard_link_is_reported_and_keeps_the_link(tmp_path: Path) -> None:
+    script = Script(tmp_path, "if not isfile('a'): open('a', 'w').close(); os.link('a', 'b')")
+    script.start()
+    script.answer("os.truncate('a', 1)", is_killed=True)
+    script.start()
+    assert script.files.lost == ["the file a (it has a hard link)"]
+    assert (script.directory / "a").samefile(script.directory / "b")
+
+
+@pytest.mark.parametrize("at_the_load", [False, True])
+def test_a_file_that_vanishes_during_a_scan_does_not_end_rollbacks(
+    tmp_path, monkeypatch, at_the_load
+) -> None:
+    compute_digest = listings.compute_digest
+
+    def remove_first(path: Path) -> str:
+        if path.name == "temporary":
+            path.unlink()
+        return compute_digest(path)
+
+    monkeypatch.setattr(listings, "compute_digest", remove_first)
+    create = "\npathlib.Path('temporary').write_text('1')"
+    script = Script(tmp_path, FOLDER + CREATE + (create if at_the_load else ""))
+    script.start()
+    script.answer("train(1)" + ("" if at_the_load else create))
+    want, script.code = script.train(2, is_killed=True), script.code.replace(create, "")
+    script.start()
+    assert (script.train(2), script.files.obstacle, script.files.lost) == (want, "", [])
 
 
 def test_a_message_is_rolled_back_only_once(tmp_path: Path) -> None:
