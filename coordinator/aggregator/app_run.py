@@ -108,7 +108,10 @@ class AppRun:
             except first_model.UnusableModelError as error:
                 return Result(final_report.build(reasons.TrainingReason.FIRST_MODEL_UNUSABLE, str(error)))
             aggregation = self._choose_aggregation(app.server_app)
-            ending = endings.Endings(self._progress, self.observer, self._app_code)
+            only_evaluates = self._spec.strategy is not None and self._spec.strategy.replaces_server_app
+            ending = endings.Endings(
+                self._progress, self.observer, self._app_code, only_evaluates=only_evaluates
+            )
             compaction = self._build_compaction(app.total)
             finished = ending.explain_updates(self._run_to_end(app, aggregation, compaction, ending))
             if compaction is not None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import math
 from collections.abc import Iterator
 
 from coordinator.aggregator import final_report, progress_collector
@@ -27,8 +28,11 @@ class Endings:
         progress: progress_collector.Collector,
         training_observer: observer.TrainingObserver,
         app_code: tracebacks.AppCode,
+        *,
+        only_evaluates: bool = False,
     ) -> None:
         self._progress, self._observer, self._app_code = progress, training_observer, app_code
+        self._only_evaluates = only_evaluates
 
     def describe_return(self) -> final_report.Finished:
         """Return the end of a training whose app has returned."""
@@ -48,11 +52,14 @@ class Endings:
         if finished.outcome is final_report.Outcome.PAUSED:
             return finished
         has_known_cause = self._observer.traps.has_negative_variance
-        diverged = divergence.find(self._progress.list_metrics(), has_known_cause=has_known_cause)
+        diverged = self._find_divergence()
         unused = self._progress.list_unused_updates()
         not_finite = [name for name, violation in unused.items() if violation == UpdateViolation.NOT_FINITE]
         if diverged is not None:
             finished = finished.with_notices(diverged)
+            if finished.succeeded and not self._only_evaluates and not self._has_kept_sound_round():
+                reason, cause = reasons.TrainingReason.MODEL_DIVERGED, "The training has no usable model."
+                return dataclasses.replace(finished, succeeded=False, reason=reason, cause=cause)
         elif not_finite:
             finished = finished.with_notices(_build_not_finite_notice(not_finite))
 
@@ -64,6 +71,17 @@ class Endings:
             if has_exploded or (has_crashed and not_finite):
                 return dataclasses.replace(finished, remedy=refusal_remedies.LOWER_LEARNING_RATE)
         return finished
+
+    def _find_divergence(self, last_round: float = math.inf) -> EndingNotice | None:
+        return divergence.find(
+            [entry for entry in self._progress.list_metrics() if entry["round"] <= last_round],
+            has_known_cause=self._observer.traps.has_negative_variance,
+            has_first_model=self._observer.first_model is not None,
+        )
+
+    def _has_kept_sound_round(self) -> bool:
+        best = self._observer.choice.best
+        return best is not None and self._find_divergence(best.round) is None
 
     def _list_notices(self) -> Iterator[EndingNotice]:
         last_round = self._observer.round or self._progress.current_round

@@ -16,6 +16,10 @@ from federation.api.training_ending import EndingNotice, NoticeReason
 from federation.models import data_changes
 
 _TOO_FEW_CLUSTERS = failures.MISSING_REPLIES | {reasons.TrainingReason.TOO_FEW_MEMBERS}
+_WITHOUT_A_FAILED_ROUND = {
+    reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED,
+    reasons.TrainingReason.MODEL_DIVERGED,
+}
 
 
 class ResultKeeper:
@@ -48,7 +52,7 @@ class ResultKeeper:
             return finished  # it has only evaluated a stored model
         if finished.outcome is not final_report.Outcome.FAILED:
             return self._store_model(saver, finished)
-        if self._observer.trained or finished.reason == reasons.TrainingReason.ACTIVE_DEADLINE_EXCEEDED:
+        if self._observer.trained or finished.reason in _WITHOUT_A_FAILED_ROUND:
             finished = self._store_model(saver, finished)
         if not finished.model_uri:
             return finished

@@ -84,8 +84,8 @@ class TrainingCondition(Documented):
     DIVERGED = (
         "Diverged",
         "Present only if, after a restart, the ServerApp behaved differently and continued from there, its "
-        "journal was missing or outdated, or a client's state did not match. A growing loss is reported as "
-        "LossDiverged in status.ending instead.",
+        "journal was missing or outdated, or a client's state did not match. A growing loss is reported with "
+        "the reason ModelDiverged instead.",
     )
     UP_TO_DATE = "UpToDate", "False if the aggregator runs an older version than the hub. Absent otherwise."
     MASKED = "Masked", "The hub learns only sums of updates. Absent without spec.privacy.secureAggregation."
@@ -238,6 +238,11 @@ class TrainingReason(Documented):
         "AggregateNotFinite",
         "The aggregated model contains NaN or infinity, although no update did. Lower the learning rate, or "
         "set spec.updateChecks.maximumNorm.",
+    )
+    MODEL_DIVERGED = (
+        "ModelDiverged",
+        "The loss has grown without bounds, so the stored model is unusable. Lower the learning rate, or set "
+        "spec.model.keep to store the best round.",
     )
     FIRST_MODEL_UNUSABLE = (
         "FirstModelUnusable",

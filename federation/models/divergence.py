@@ -1,8 +1,8 @@
 """Recognises a training whose loss or error has grown without bounds. Pure.
 
-Such a training may still complete, and its phase then stays Completed. The aggregator adds a notice
-to its ending, and terminal and page say *diverged* in place of the phase. Programs act on phases, and
-a growing loss is only a judgement about metrics.
+Such a training fails with the reason ModelDiverged, unless `spec.model.keep` has stored a sound round. In
+both cases its ending has a notice, and terminal and page say *diverged* in place of the phase. Up to 0.12.0,
+all such trainings completed.
 
 This is unrelated to the `Diverged` condition, which means that a restart has changed a training's course.
 """
@@ -23,7 +23,9 @@ WORD: Final = "Diverged"
 GROWTH: Final = 10
 """How many times its first value a metric must reach."""
 LATE_GROWTH: Final = 1000
-"""The same if the first rounds are unknown, as in a status. A loss near 0 can rise tenfold by chance."""
+"""The same if the first rounds are unknown, as in a status or with spec.model.from. A loss
+near 0 can rise tenfold by chance.
+"""
 HUGE: Final = 1e30
 """No loss is this large, even if it began so."""
 
@@ -31,10 +33,13 @@ _TERMS: Final = frozenset({"loss", "logloss", "mlogloss", "mse", "rmse", "mae", 
 _REASONS: Final = (NoticeReason.LOSS_DIVERGED, NoticeReason.ARRAYS_DIVERGED)
 
 
-def find(entries: Sequence[training_status.Entry], *, has_known_cause: bool = False) -> EndingNotice | None:
+def find(
+    entries: Sequence[training_status.Entry], *, has_known_cause: bool = False, has_first_model: bool = False
+) -> EndingNotice | None:
     """Return how a training has diverged; None if it has not. entries: its metrics by round.
 
     has_known_cause: a warning follows, and the learning rate is not to blame.
+    has_first_model: the training has started from spec.model.from.
     """
     series: dict[tuple[int, str], list[tuple[int, float]]] = {}
     for entry in sorted(entries, key=lambda entry: entry["round"]):
@@ -43,7 +48,7 @@ def find(entries: Sequence[training_status.Entry], *, has_known_cause: bool = Fa
             points = series.setdefault((app_metrics.phase_rank(entry["phase"]), name), [])
             points.append((entry["round"], math.nan if value is None else float(value)))
     for rank, name in sorted(series):
-        if rank == min(series)[0] and (course := _course(series[rank, name])):
+        if rank == min(series)[0] and (course := _course(series[rank, name], has_first_model)):
             reason = NoticeReason.ARRAYS_DIVERGED if has_known_cause else NoticeReason.LOSS_DIVERGED
             return EndingNotice(reason=reason, details=f"{name} {course}")
     return None
@@ -62,10 +67,10 @@ def _is_loss(name: str) -> bool:
     return is_minimised and not is_of_class and not _TERMS.isdisjoint(metric_directions.terms_in(name))
 
 
-def _course(points: Sequence[tuple[int, float]]) -> str:
+def _course(points: Sequence[tuple[int, float]], has_first_model: bool) -> str:
     (first_round, first), (last_round, last) = points[0], points[-1]
     end = f"{sentences.number(last)} in round {last_round}"
-    has_grown = 0 < first * (GROWTH if first_round <= 1 else LATE_GROWTH) < last
+    has_grown = 0 < first * (LATE_GROWTH if has_first_model or first_round > 1 else GROWTH) < last
     if has_grown or (math.isfinite(first) and not math.isfinite(last)):
         return f"went from {sentences.number(first)} in round {first_round} to {end}"
     return f"is {end}" if last >= HUGE else ""

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from federation.api import ending_words, older_wording, training_ending
-from federation.api.reasons import TrainingPhase
+from federation.api.reasons import TrainingPhase, TrainingReason
 from federation.apps import bundle
 from federation.models import (
     app_metrics,
@@ -77,7 +77,8 @@ class Record:
         if recorded := self.report.get("divergence"):  # of a reader that has dropped the metrics
             return training_ending.EndingNotice.model_validate(recorded)
         ending = training_status.read_ending(self.training.status)
-        return divergence.read(ending) or divergence.find(self._entries)
+        has_first_model = bool(self.training.spec.get("model", {}).get("from"))
+        return divergence.read(ending) or divergence.find(self._entries, has_first_model=has_first_model)
 
     @property
     def diverged(self) -> str:
@@ -86,8 +87,14 @@ class Record:
 
     @property
     def shown_state(self) -> str:
-        """The state for people: a completed run may have diverged."""
-        return divergence.WORD if self.state == TrainingPhase.COMPLETED and self.diverged else self.state
+        """The state for people: a run that has reached its last round may have diverged."""
+        return divergence.WORD if self.has_run_all_rounds and self.diverged else self.state
+
+    @property
+    def has_run_all_rounds(self) -> bool:
+        """Whether the run has completed, or has failed only because its model has diverged."""
+        reason = training_status.explanation(self.training.status).reason
+        return self.state == TrainingPhase.COMPLETED or reason == TrainingReason.MODEL_DIVERGED
 
     @property
     def can_be_best(self) -> bool:

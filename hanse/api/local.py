@@ -147,6 +147,7 @@ def simulate(
         with local_run.environment_of(request), simulation.prepared():
             outcome = session.complete(simulation.train(session.reporter.training(starts_edges=True)))
             simulation.record(outcome)
+            session.complete(simulation.fit_personal_state(outcome))
             if request.track:
                 session.note(tracking.sentence(tracking.finish(session, simulation.directory, request.track)))
             summary.draw(progress.console(quiet=quiet), outcome, simulation.directory)
@@ -248,7 +249,7 @@ def run(name: calls.PathLike | None = None) -> Run:
         directory = run_finder.latest(session) if typed is None else run_finder.simulation(session, typed)
         if not earlier_runs.is_run(directory):
             raise Refused(f"{directory} is not a run; hanse.runs() lists them")
-        return Run(records.of_directory(directory))
+        return Run(records.of_directory(directory), is_named=name is not None)
 
 
 def _request(

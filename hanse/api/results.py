@@ -33,8 +33,11 @@ class Run:
         record: Record,
         cluster: calls.Cluster | None = None,
         hub_namespace: str = kube_api.HUB_NAMESPACE,
+        *,
+        is_named: bool = True,
     ) -> None:
         self._record = record
+        self._is_named = is_named
         self._cluster = cluster
         self._hub_namespace = hub_namespace
         self._predictors: dict[str, pyfunc.Model] = {}
@@ -116,6 +119,8 @@ class Run:
         try:
             if edge not in self._predictors:
                 with self._model_directory() as directory, calls.session() as session:
+                    for sentence in predictions.list_cautions(self._record, is_named=self._is_named):
+                        session.note(sentence)
                     self._predictors[edge] = pyfunc.Model(directory, predictions.read_state(directory, edge))
                     if not edge and (caution := predictions.describe_missing_state(directory)):
                         session.note(caution)

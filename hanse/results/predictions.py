@@ -10,7 +10,8 @@ from federation.api import sentences
 from federation.api.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.models import stored_models
-from hanse.results import earlier_runs, personalization, records
+from federation.models.runs import Record
+from hanse.results import earlier_runs, personalization
 from hanse.session.errors import Refused
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ def read_state(directory: Path, edge: str) -> personal_state.Records | None:
     if earlier_runs.is_run(directory):
         raise Refused(
             f'this run has no state of the edge "{edge}", because the evaluation that ends its simulation '
-            "has not left one; let a simulation run to its end, or omit the edge"
+            "has not left one; let a simulation run to its end, if necessary with --resume, or omit the edge"
         )
     raise Refused(
         f'this model has no state of the edge "{edge}", because only a completed simulation keeps it, and a '
@@ -89,16 +90,21 @@ def describe_missing_state(directory: Path) -> str:
     return "This is the shared model without any edge's own state, so the edges' figures do not apply to it."
 
 
-def list_cautions(directory: Path) -> list[str]:
-    """Return what the user of a simulation's model must know about its run. Raises: Refused."""
-    if not earlier_runs.is_run(directory):
+def list_cautions(run: Record, *, is_named: bool) -> list[str]:
+    """Return what the user of a model must know about its run. Raises: Refused for an unnamed failed one."""
+    if run.state in ("", TrainingPhase.COMPLETED):
         return []
-    run, shown = records.of_directory(directory), earlier_runs.shown(directory)
-    if not run.card or run.state in ("", TrainingPhase.COMPLETED):
-        return []
+    shown = earlier_runs.shown(run.directory) if run.directory else run.run
+    if run.state == TrainingPhase.FAILED and not is_named:
+        raise Refused(
+            f"the latest run has {run.shown_state.lower()}, so its model may be unusable; name another "
+            f"run from `hanse runs list`, or {shown} to use it anyway"
+        )
+    model = run.training.status.model
+    number = run.card.get("round", model and model.round)
     return [
-        f"this model is from round {run.card.get('round')} of {shown}, which has not completed "
-        f"({run.state}); to choose another run, see `hanse runs list`"
+        f"this model is from round {number} of {shown}, which has not completed "
+        f"({run.shown_state}); to choose another run, see `hanse runs list`"
     ]
 
 

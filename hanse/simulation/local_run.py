@@ -1,7 +1,7 @@
 """The steps of a simulation, which `hanse simulate`, a sweep and `import hanse` share.
 
 `planned` reads the manifests, `LocalRun.prepared` checks them and reserves the results, `LocalRun.train` runs
-the federation, and `LocalRun.record` writes the report.
+the federation, `LocalRun.record` writes the report, and `LocalRun.fit_personal_state` completes it.
 """
 
 from __future__ import annotations
@@ -22,10 +22,11 @@ from typing import Any
 from coordinator.operator import config as coordinator_config
 from coordinator.operator.enrollment import tokens
 from federation.api import noiseless_fields
+from federation.api.reasons import TrainingPhase
 from federation.apps.errors import AppError
 from federation.models.runs import Notes, Record
 from federation.models.training_view import Training
-from federation.system import durable
+from federation.system import durable, scratch
 from hanse.apps import offline
 from hanse.display import view
 from hanse.results import earlier_runs, figures, outcomes, personalization, run_notes
@@ -132,12 +133,15 @@ class LocalRun:
     async def train(self, display: view.View) -> outcomes.Outcome:
         """Run the federation as local processes, and close the view."""
         options = self.options
+        earlier = earlier_runs.read_json(self.directory / outcomes.REPORT_FILE) if options.resumed else {}
+        if earlier.get("state") == TrainingPhase.COMPLETED:  # only `fit_personal_state` was interrupted
+            display.close()
+            return outcomes.Outcome(**earlier | {"results": str(self.directory)})
         if options.request and options.request.track:
             from hanse.simulation import tracking  # importing aiohttp takes a fifth of a second
 
             follow = functools.partial(tracking.follow, self.directory, options.request.track, self.plan)
             options = dataclasses.replace(options, beside=follow)
-        earlier = earlier_runs.read_json(self.directory / outcomes.REPORT_FILE) if options.resumed else {}
         with contextlib.closing(display):
             outcome = await engine.Simulation(self.plan, options, display, new_token).run()
         outcome.sweep = earlier.get("sweep") or {}  # a resumed run stays in its sweep
@@ -145,7 +149,7 @@ class LocalRun:
 
     def record(self, outcome: outcomes.Outcome) -> str:
         """Write the report. Return the command that continues the run; empty if there is none."""
-        continuation = self._continuation(outcome.is_unfinished)
+        continuation = "" if outcome.succeeded else self._continuation(outcome.is_unfinished)
         if outcome.state == outcomes.INTERRUPTED and not continuation:
             raise asyncio.CancelledError  # there is nothing to sum up
         outcome.configuration = outcomes.configuration(self.directory) or scenario.configuration(self.plan)
@@ -166,28 +170,50 @@ class LocalRun:
             except SimulationError as error:
                 self.session.note(f"the model is not compared with one without privacy: {error}")
         (self.directory / outcomes.REPORT_FILE).write_text(outcome.to_json() + "\n", encoding="utf-8")
-        if outcome.succeeded and personalization.has_own_state(self.directory):
-            self._evaluate_personal_models(outcome)
         return continuation
 
-    def _evaluate_personal_models(self, outcome: outcomes.Outcome) -> None:
-        """The report exists already, so an interruption here loses nothing of the training."""
+    async def fit_personal_state(self, outcome: outcomes.Outcome) -> None:
+        """Let the edges fit the state that they would serve, if the app has any. Call it after `record`.
+
+        The report exists already, and a checkpoint lets `--resume` repeat only this step.
+        """
+        if not outcome.succeeded or not personalization.has_own_state(self.directory):
+            return
         from hanse.simulation import personal_models  # other runs do not wait for numpy
 
-        def simulate(plan: scenario.Scenario, results: Path) -> outcomes.Outcome:
-            evaluation = LocalRun(self.session, plan, engine.Options(results))
+        async def simulate(plan: scenario.Scenario, results: Path) -> outcomes.Outcome:
+            evaluation = LocalRun(self.session, plan, engine.Options(results, lane=self.options.lane))
             try:
                 with evaluation.prepared(is_checked=True):
-                    evaluated = self.session.complete(evaluation.train(view.Silent()))
+                    evaluated = await evaluation.train(view.Silent())
             except Interrupted:
-                raise interruption() from None  # without a hint at logs that are removed
+                raise interruption(self._to_continue()) from None  # without a hint at logs that are removed
             if evaluated.state == outcomes.INTERRUPTED:
-                raise interruption()
+                raise interruption(self._to_continue())
             return evaluated
 
+        self._save_inputs(outcome)
         self.session.note("each edge now evaluates the stored model, to fit the state that it would serve")
-        outcome.personalState = personal_models.evaluate(self.plan, outcome, self.directory, simulate)
+        outcome.personalState = await personal_models.evaluate(self.plan, outcome, self.directory, simulate)
         durable.replace(self.directory / outcomes.REPORT_FILE, f"{outcome.to_json()}\n".encode())
+        if checkpoint := checkpoints.of_run(self.directory):
+            checkpoint.remove()
+
+    def _save_inputs(self, outcome: outcomes.Outcome) -> None:
+        """Save a checkpoint without any state. If that fails, only an interruption could not be resumed."""
+        request, first = self.options.request, self.plan.training.spec.model.first
+        if request is None or self.on_clusters:
+            return
+        checkpoint = checkpoints.Checkpoint(
+            uid=earlier_runs.training_of(self.directory)["metadata"]["uid"],
+            request=request.model_copy(update={"directory": str(self.plan.directory.resolve())}),
+            results=str(self.directory),
+            round=outcome.rounds,
+            inputs=fingerprints.compute(self.plan, fingerprints.app_files(self.plan)),
+            first_model=None if first is None else first.manifest(),
+        )
+        with contextlib.suppress(OSError), scratch.directory("checkpoint") as no_state:
+            checkpoint.save(no_state, keeps_state=False)
 
     def _continuation(self, is_unfinished: bool = False) -> str:
         can_continue = is_unfinished or checkpoints.of_run(self.directory) is not None

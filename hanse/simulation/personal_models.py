@@ -8,7 +8,7 @@ because the owners' rules for a simulation rarely say anything about it.
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
@@ -23,11 +23,11 @@ from hanse.results import outcomes
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import scenario
 
-Simulate = Callable[[scenario.Scenario, Path], outcomes.Outcome]
+Simulate = Callable[[scenario.Scenario, Path], Awaitable[outcomes.Outcome]]
 """Runs a scenario, with its results in a directory."""
 
 
-def evaluate(
+async def evaluate(
     plan: scenario.Scenario, outcome: outcomes.Outcome, results: Path, simulate: Simulate
 ) -> dict[str, Any]:
     """Store each edge's state among a completed run's results, and return `Outcome.personalState`."""
@@ -39,7 +39,7 @@ def evaluate(
     if edges:
         with scratch.directory("personal") as place:
             try:
-                evaluation = simulate(_plan_evaluation(plan, edges, results, card), place / "run")
+                evaluation = await simulate(_plan_evaluation(plan, edges, results, card), place / "run")
                 causes = {cluster["name"]: cluster["message"] for cluster in evaluation.clusters}
                 measured, cause = _read_evaluation(place / "run"), evaluation.message
             except SimulationError as error:

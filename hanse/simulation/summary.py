@@ -103,7 +103,7 @@ def show(
     """
     request = request.model_copy(update={"directory": str(suggestions.shorten(request.directory))})
     use = data_use.of_card(outcomes.card(Path(outcome.results)))
-    has_diverged = outcome.succeeded and divergence.find(outcome.metrics) is not None
+    has_diverged = outcome.succeeded and _to_record(outcome).divergence is not None
     is_brief = outcome.succeeded and bool(use.columns) and not (use.summary or has_diverged or is_verbose)
     series = curves(outcome)
     _draw_in_terminal(console, outcome, series)
@@ -225,10 +225,18 @@ def _lines(
     ):
         if shown:
             last = {name: _find_last_value(outcome, phase, name) for name in shown}
-            values = "  ".join(f"{name} {sentences.number(value)}" for name, value in last.items())
+            remarks = {
+                name: f" (round {number})" for name, (number, _) in last.items() if number < outcome.rounds
+            }
+            values = "  ".join(
+                f"{name} {sentences.number(value)}{remarks.get(name, '')}"
+                for name, (_, value) in last.items()
+            )
             if phase == "Train":
                 values += "  (in training)"
-            yield label, values + ("  (with noise, as the hub sees it)" if outcome.privacy else "")
+            if outcome.privacy:
+                values += "  (with noise, as the hub sees it)"
+            yield "measured" if shown is series and len(remarks) == len(last) else label, values
     yield from _describe_noise(outcome)
     kept_round = (outcome.model or {}).get("round")
     if kept_values := [
@@ -361,11 +369,11 @@ def _describe_noise(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
         )
 
 
-def _find_last_value(outcome: outcomes.Outcome, phase: str, name: str) -> float:
-    """A curve leaves out NaN, so its last point may be that of an earlier round."""
+def _find_last_value(outcome: outcomes.Outcome, phase: str, name: str) -> tuple[int, float]:
+    """Return a metric's last round and value. A curve leaves out NaN, so its last point may be earlier."""
     entries = [entry for entry in outcome.metrics if entry["phase"] == phase and name in entry["values"]]
-    value = max(entries, key=lambda entry: entry["round"])["values"][name]
-    return math.nan if value is None else float(value)
+    last = max(entries, key=lambda entry: entry["round"])
+    return last["round"], math.nan if last["values"][name] is None else float(last["values"][name])
 
 
 def _privacy(privacy: dict[str, Any]) -> Iterator[tuple[str, str]]:

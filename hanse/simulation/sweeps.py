@@ -191,7 +191,8 @@ class Sweep:
             (record, sweep)
             for record in records.of_simulations(self._session)
             if (sweep := record.report.get("sweep"))
-            and record.state == TrainingPhase.COMPLETED
+            and record.has_run_all_rounds
+            and not (record.directory and checkpoints.of_run(record.directory))
             and sweep["inputs"] in trials
             and _unquote(sweep["settings"]) == _unquote(trials[sweep["inputs"]].settings)
         ]
@@ -235,7 +236,7 @@ class Sweep:
             return
         ended = sum(peer.record is not None for peer in self.trials)
         metrics = app_metrics.line({name: record.metrics[name] for name in record.main_metrics})
-        result = metrics if metrics and record.state == TrainingPhase.COMPLETED else record.state
+        result = metrics if metrics and record.has_run_all_rounds else record.state
         warning = " (diverged)" if record.shown_state != record.state else ""
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
 
@@ -304,6 +305,7 @@ async def _run_trial(trial: Trial, tag: str, display: view.View) -> None:
             outcome = await simulation.train(display)
             outcome.sweep = trial.describe(tag)
             await asyncio.to_thread(simulation.record, outcome)  # the other runs need the event loop
+            await simulation.fit_personal_state(outcome)
         trial.record = records.of_directory(simulation.directory)
     except Interrupted:
         pass  # the sweep reports it once for all runs
@@ -327,7 +329,7 @@ def count_parallel_runs(edges: int, cores: int, *, is_pooled: bool) -> int:
 
 
 def interruption(sweep: Sweep) -> Interrupted:
-    completed = sum(record.state == TrainingPhase.COMPLETED for record in sweep.sorted_runs)
+    completed = sum(record.has_run_all_rounds for record in sweep.sorted_runs)
     listing = suggestions.command("runs", "list", "--tag", sweep.tag)
     return Interrupted(
         f"interrupted after {completed} of {len(sweep.trials)} runs; to continue, repeat the command with "
@@ -341,7 +343,7 @@ def problems(sweep: Sweep) -> Iterator[tuple[str, str]]:
     causes = {
         record.message: record
         for record in ended
-        if record.state not in (TrainingPhase.COMPLETED, "Interrupted")
+        if not record.has_run_all_rounds and record.state != "Interrupted"
     }
     for message, record in causes.items():
         yield (

@@ -103,6 +103,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
         "divergence": entry.record.diverged,
+        "hasRunAllRounds": entry.record.has_run_all_rounds,
         "lossCourse": divergence.details if divergence else "",
         "divergenceAdvice": ending_words.describe_divergence(divergence) if divergence else "",
         "hasNoise": entry.record.has_noise,

@@ -17,7 +17,7 @@ from hanse.simulation import sweep_files, sweeps
 
 
 def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
-    """Print the result, and end the command unless all runs have completed."""
+    """Print the result, and fail unless some runs have completed and all others have diverged."""
     ranking, ended = sweep.ranking, sweep.sorted_runs
     picture = None if sweep.is_interrupted else sweep_files.draw(session, sweep.tag, ranking)
     table_files = [] if sweep.is_interrupted else sweep_files.write_tables(session, sweep.tag, ranking)
@@ -47,7 +47,8 @@ def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
             typer.echo(f"{label:<13}{tables.plain(text)}")
     if sweep.is_interrupted:
         raise sweeps.interruption(sweep)
-    if any(record.state != TrainingPhase.COMPLETED for record in ended):
+    failed = [record for record in ended if record.state != TrainingPhase.COMPLETED]
+    if len(failed) == len(ended) or not all(record.diverged for record in failed):
         raise typer.Exit(output.FAILED)
 
 

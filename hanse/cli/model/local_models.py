@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from federation.models import stored_models
+from federation.models.runs import Record
 from federation.system import scratch
 from hanse.apps import environments, locking
 from hanse.hub import package_downloads, stored_versions
-from hanse.results import predictions, run_finder
+from hanse.results import earlier_runs, predictions, records, run_finder
 from hanse.session.session import Session
 
 if TYPE_CHECKING:
@@ -54,9 +56,12 @@ def loaded(
             )
             if app is None and trained.status.app and trained.status.app.package_store:
                 session.run(package_downloads.fetch, trained, where, hub_namespace)
+            record: Record | None = Record(trained)
         else:
             where = source
-            for sentence in predictions.list_cautions(where):
+            record = records.of_directory(where) if earlier_runs.is_run(where) else None
+        if record and (where / stored_models.MODEL).exists():
+            for sentence in predictions.list_cautions(record, is_named=run is not None):
                 session.note(sentence)
         if not edge and (caution := predictions.describe_missing_state(where)):
             session.note(caution)

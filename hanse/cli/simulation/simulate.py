@@ -334,6 +334,7 @@ def _sum_up(
     form: output.Output,
 ) -> None:
     continuation = simulation.record(outcome)
+    simulation.session.complete(simulation.fit_personal_state(outcome))
     if continuation and (form.is_document or not sys.stdout.isatty()):
         # Ctrl-C also ends the reader of a pipe, and then the summary is lost.
         output.note(f"the training is unfinished; to continue: {continuation}")

@@ -93,10 +93,10 @@ export function outcome(reason) {
   return { kind: "refused", text: spaced(reason) };
 }
 
-/** The phase for people. A run whose loss has grown without bounds, or whose evaluations have all failed, still has the phase Completed. */
-export function phaseOf({ phase, divergence, unevaluated }) {
+/** The phase for people. It tells a run whose loss has grown without bounds, or whose evaluations have all failed, from the others. */
+export function phaseOf({ phase, divergence, hasRunAllRounds, unevaluated }) {
+  if (divergence && hasRunAllRounds) return "Diverged";
   if (phase !== "Completed") return phase;
-  if (divergence) return "Diverged";
   return unevaluated ? "NotEvaluated" : phase;
 }
 

@@ -72,6 +72,40 @@ def test_each_way_serves_the_state_of_an_evaluation_that_starts_empty(
     assert server.wait() == 0
 
 
+def test_each_run_of_a_sweep_keeps_the_state_of_its_own_model(tmp_path: Path) -> None:
+    swept = running.complete(tmp_path, "simulate", create(tmp_path), "--sweep", "rounds=1,2", "-o", "json")
+    assert swept.process.returncode == 0, swept.diagnostics()
+    runs = [hanse.run(tmp_path / "hanse-runs" / run["run"]) for run in json.loads(swept.stdout)["runs"]]
+    assert sorted(len(run.rounds()) for run in runs) == [1, 2]
+    (tmp_path / "new.csv").write_text("id,x\na,1\n")
+    for run in runs:
+        scored = running.complete(tmp_path, "predict", run.id, "new.csv", "--edge", "south")
+        expected = personal_app.compute_answer(ROWS["south"], len(run.rounds()))
+        assert float(scored.stdout.splitlines()[1].split(",")[2]) == pytest.approx(expected)
+
+
+def test_an_interrupted_last_evaluation_is_resumed_without_training(tmp_path: Path, start) -> None:
+    project, waits, may_go_on = create(tmp_path), tmp_path / "waits", tmp_path / "may-go-on"
+    (code,) = project.rglob("client_app.py")
+    pause = f"    while not os.path.exists({str(may_go_on)!r}):\n        open({str(waits)!r}, 'w').close()\n"
+    code.write_text("import os\n" + code.read_text().replace("    place = ", f"{pause}    place = "))
+    run, user = tmp_path / "run", {"XDG_STATE_HOME": str(tmp_path / "user")}
+    words = ("--set", "spec.app.runConfig.fraction-evaluate=0.0", "--keep", run)
+    first = start("simulate", project, *words, environment=user)
+    first.until(waits.exists, "the last evaluation has begun")
+    first.signal(signal.SIGINT)
+    assert first.wait() == 130 and "simulate --resume" in first.stderr, first.diagnostics()
+    trained = (run / "model.safetensors").stat()
+
+    may_go_on.touch()
+    resumed = start("simulate", "--resume", run, environment=user)
+    assert resumed.wait() == 0 and "as served" in resumed.stdout, resumed.diagnostics()
+    assert {file.stem for file in (run / "personal-state").iterdir()} == set(ROWS)
+    assert (run / "model.safetensors").stat().st_mtime_ns == trained.st_mtime_ns
+    again = start("simulate", "--resume", run, environment=user)
+    assert again.wait() != 0 and "it has completed" in again.stderr
+
+
 def test_without_the_key_nothing_is_kept_and_the_figures_get_a_warning(tmp_path: Path) -> None:
     project = create(tmp_path, personal_app.PYPROJECT.replace("personal-state = true", ""))
     simulated = running.complete(tmp_path, "simulate", project, "--keep", "run")

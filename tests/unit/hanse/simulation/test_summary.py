@@ -72,6 +72,16 @@ def test_the_clients_evaluation_is_shown_beside_the_servers(capsys: pytest.Captu
     assert "last round   loss 0.750\nat the edges accuracy 0.500  loss 0.500\n" in capsys.readouterr().out
 
 
+def test_a_figure_of_an_earlier_round_is_not_called_the_last(capsys: pytest.CaptureFixture[str]) -> None:
+    early = {"round": 1, "phase": "Evaluate", "values": {"dice": 0.123}}
+    summary.show(Console(width=120), outcome(metrics=[early]), HERE)
+    assert "measured     dice 0.123 (round 1)\n" in capsys.readouterr().out
+    late = {"round": 2, "phase": "Evaluate", "values": {"loss": 0.5}}
+    summary.show(Console(width=120), outcome(metrics=[early, late]), HERE)
+    line = next(line for line in capsys.readouterr().out.splitlines() if line.startswith("last round"))
+    assert "dice 0.123 (round 1)" in line and line.count("(round") == 1
+
+
 def test_metrics_of_the_training_rows_are_called_so(capsys: pytest.CaptureFixture[str]) -> None:
     trained = {"round": 2, "phase": "Train", "values": {"loss": 0.75}}
     summary.show(Console(width=120), outcome(metrics=[trained]), HERE)
