@@ -18,6 +18,8 @@ spec:
   clusters:
     minimum: 3
   # Allow a new run after the previous one has finished.
+  round:
+    minimumFraction: "0.75"  # a night's run does not wait for a hospital that goes offline
   retrainPolicy: OnChange
   # Fail a run that hangs, so that the next night can replace it.
   activeDeadlineSeconds: 43200

@@ -70,6 +70,7 @@ def training_for(
                 "runConfig": {"num-server-rounds": 1, "bins": json.dumps(_bins(bins)), "file": file},
             },
             "dataset": dataset,
+            "round": {"minimumFraction": "0"},  # a site that cannot answer is shown as such
             "clusters": {"selector": selectors.read(labels).manifest()},
         },
     }

@@ -206,6 +206,8 @@ class Collector:
 
     def _describe_needs(self) -> hub_messages.Needs:
         report = self._round_report
+        if report.needs_members:
+            return hub_messages.Needs(max(report.asked, 1), report.reported, frozenset(report.awaited))
         if report.phase is not _TRAIN or not report.needed:
             return hub_messages.Needs()
         return hub_messages.Needs(report.asked, report.reported, frozenset(report.awaited))

@@ -333,13 +333,14 @@ class Round(ApiModel):
         ),
     ] = None
     minimum_fraction: Annotated[
-        meta.Fraction,
+        meta.Fraction | None,
         Doc(
             "is the fraction of the sampled clusters that must reply before the deadline, as a decimal "
-            "number from 0 to 1. It applies in addition to clusters.minimum.",
+            "number from 0 to 1. It applies in addition to clusters.minimum. Unless this or another field "
+            "for stragglers is set, every cluster that has taken part must answer each of its messages.",
             Change.NEXT_ROUND,
         ),
-    ] = "0"
+    ] = None
     grace_seconds: Annotated[
         Annotated[int, Field(ge=0, le=LONGEST_ROUND_SECONDS)] | None,
         Doc(
@@ -1012,6 +1013,18 @@ class FederatedTrainingSpec(ApiModel):
             ".server",
         ),
     )
+
+    @property
+    def allows_dropouts(self) -> bool:
+        """Whether the user has said that the training may continue without a cluster that has taken part."""
+        rules = self.round
+        return (
+            rules.minimum_fraction is not None
+            or rules.grace_seconds is not None
+            or float(rules.over_provision_fraction) > 0
+            or rules.late_replies is LateReplies.NEXT_ROUND
+            or (self.strategy is not None and self.strategy.name == "FedBuff")
+        )
 
     @property
     def masks_updates(self) -> bool:

@@ -53,6 +53,8 @@ class AppCode:
                 return str(error)
         if isinstance(error, errors.ShareableError):
             return error.shared_text
+        if type(error) is ValueError and failures.NO_FUNCTION.fullmatch(str(error)):
+            return str(error)
         if isinstance(error, ModuleNotFoundError) and error.name:
             return f"No module named {error.name!r}"
         return self.substitute

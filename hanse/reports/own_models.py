@@ -61,7 +61,7 @@ def spec_of(
         run_config[REFERENCE_KEY], spec["model"] = True, {**model, "from": dict(federated)}
     if run_config:
         spec["app"] = {**spec["app"], "runConfig": spec["app"].get("runConfig", {}) | run_config}
-    return spec | {"clusters": clusters, "round": deadlines}
+    return spec | {"clusters": clusters, "round": deadlines | {"minimumFraction": "0"}}  # the minimum decides
 
 
 def reasons_of(training: Training) -> dict[str, str]:

@@ -42,8 +42,7 @@ def find(place: Path | None) -> tuple[Path, checkpoints.Checkpoint]:
     if not unfinished:
         whose = "in this directory" if place is None else f"of {place}"
         raise SimulationError(
-            f"there is no unfinished run {whose}, and one that has failed cannot be resumed; pass its "
-            "results directory, or omit --resume"
+            f"there is no unfinished run {whose}; pass its results directory, or omit --resume"
         )
     return max(unfinished, key=lambda pair: pair[1].directory.stat().st_mtime)
 

@@ -477,7 +477,7 @@ def _needs_every_edge(outcome: outcomes.Outcome) -> bool:
     """Whether the quorum fails without one of the edges that took part."""
     spec = _training(outcome).get("spec", {})
     minimum = int(spec.get("clusters", {}).get("minimum", 0))
-    fraction = float(spec.get("round", {}).get("minimumFraction", 0))
+    fraction = float(spec.get("round", {}).get("minimumFraction", 1))
     count: int = sum(cluster["state"] == "Completed" for cluster in outcome.clusters)
     return count - 1 < max(minimum, count * fraction)
 

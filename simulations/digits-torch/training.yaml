@@ -14,3 +14,4 @@ spec:
     minimum: 8
   round:
     deadlineSeconds: 120
+    minimumFraction: "0.8"  # without this, the training needs every edge in every round

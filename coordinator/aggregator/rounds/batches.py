@@ -7,11 +7,13 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+from collections.abc import Mapping
 
 from coordinator.aggregator.rounds import (
     deadlines,
     events,
     instructions,
+    members,
     node_list,
     records,
     retries,
@@ -44,6 +46,28 @@ class Batches(records.Ledger):
         self._blocked: dict[str | None, round_rules.Violation] = {}  # by batch; None for `_collected`
         self._numbers = 0
         self._node_list = node_list.NodeList(now)
+        self._roster: frozenset[int] | None = None  # until the hub has sent it
+        self._is_asynchronous = False
+
+    # -- Members ----------------------------------------------------------------------------------
+
+    @property
+    def _needs_members(self) -> bool:
+        return self._rules.needs_members and not self._is_asynchronous
+
+    def _is_member(self, node: int) -> bool:
+        """Whether the training cannot do without this node; see `members`."""
+        is_selected = self._roster is None or node in self._roster
+        return self._needs_members and is_selected and self._node(node).has_taken_part
+
+    def _fail_without(self, failed: Mapping[int, round_rules.Failure], number: int) -> bool:
+        """Fail the training if members are among these nodes. Return whether it has failed."""
+        missing = [failure for node, failure in failed.items() if self._is_member(node)]
+        if missing:
+            violation = members.describe_missing(missing)
+            message = f"{sentences.round_of(number, self.training)}: {violation.message}"
+            self._fail(violation.reason, sentences.Problem(message, violation.remedy))
+        return bool(missing)
 
     # -- Batches ----------------------------------------------------------------------------------
 
@@ -57,6 +81,7 @@ class Batches(records.Ledger):
                 )
         self._step_run(RunFact.BATCH_PUSHED)
         checked = pushed.kind is events.Kind.TRAIN and pushed.waits and pushed.checked
+        self._is_asynchronous |= pushed.kind is events.Kind.TRAIN and not pushed.waits
         if pushed.round is not None:
             self._round = pushed.round
         elif checked:
@@ -199,6 +224,10 @@ class Batches(records.Ledger):
             self._count_replies(batch), batch.rules, batch.round, batch.batch_id
         ):
             return
+        if batch.waits and (batch.is_overdue or not batch.unsettled):  # a retry keeps the others' replies
+            failed = {node: failure for node, failure in batch.failed.items() if node not in batch.excused}
+            if self._fail_without(failed | self._list_overdue(batch), batch.round):
+                return
         if not batch.unsettled and retries.awaits_others(batch, self._training_round, self._rules, self._now):
             if (due := self._training_round.active_at + retries.THREADS_SECONDS) > self._now:
                 self._set_timer(due, records.Timer.THREADS, batch.batch_id)
@@ -217,12 +246,15 @@ class Batches(records.Ledger):
                 "which are enough"
             )
             self._close_without(batch, why, reasons.ClusterReason.ENOUGH_REPORTED)
-        elif batch.has_needed and all(self._node(node).has_missed_start for node in batch.pending):
+        elif batch.has_needed and all(map(self._has_missed_start, batch.pending)):
             why = "its stopped client has missed an earlier deadline and has still not started"
             self._close_without(batch, why, reasons.ClusterReason.ENOUGH_REPORTED)
         elif batch.grace_until is None and batch.rules.grace_seconds is not None and batch.has_needed:
             batch.grace_until = self._now + batch.rules.grace_seconds
             self._set_timer(batch.grace_until, records.Timer.ROUND_GRACE, batch.batch_id)
+
+    def _has_missed_start(self, node: int) -> bool:
+        return self._node(node).has_missed_start and not self._is_member(node)
 
     def _count_replies(self, batch: records.BatchRecord) -> round_rules.Tally:
         failed = batch.failed | self._list_overdue(batch) if batch.is_overdue else batch.failed
@@ -257,7 +289,9 @@ class Batches(records.Ledger):
             failed += [round_rules.Failure(sentences.clusters(count), why) for why, count in errors.items()]
         recipients = collected.succeeded + len(collected.failures)
         tally = round_rules.Tally(recipients, collected.succeeded, failures=failed)
-        if self._enforce(tally, self._training_round.rules, collected.round, None):
+        if not self._enforce(tally, self._training_round.rules, collected.round, None):
+            return
+        if not self._fail_without(by_node, collected.round):
             self._collected = None
             self._emit(instructions.AcceptRound())
 
@@ -281,7 +315,8 @@ class Batches(records.Ledger):
 
         If the batch has too few replies, the deadline also begins after the last wait for quota.
         """
-        if batch.waits and len(batch.reported) < max(1, batch.rules.needed(batch.recipients)):
+        has_too_few = len(batch.reported) < max(1, batch.rules.needed(batch.recipients))
+        if batch.waits and (has_too_few or any(map(self._is_member, batch.pending))):
             batch.opened_at = self._skip_quota_waits(batch.opened_at, batch.pending)
         end = deadlines.end_of(batch)
         if batch.is_overdue or end <= self._now:
@@ -397,10 +432,16 @@ class Batches(records.Ledger):
 
     def _answer_or_retry(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         verdict, node = reply.verdict, self._node(message.node)
-        if isinstance(verdict, events.Errored) and retries.may_help(message, verdict, node, self._rules):
-            message.app_error = verdict
-            self._training_round.errored[message.message_id] = message
-        if message.app_error and retries.is_due(message, self._training_round, self._rules):
+        is_needed = False
+        if isinstance(verdict, events.Errored):
+            if members.is_excused(message.batch, verdict):
+                message.batch.excused.add(node.node)
+            else:
+                is_needed = message.batch.waits and self._is_member(node.node)
+            if retries.may_help(message, verdict, node, self._rules, is_needed=is_needed):
+                message.app_error = verdict
+                self._training_round.errored[message.message_id] = message
+        if message.app_error and (is_needed or retries.is_due(message, self._training_round, self._rules)):
             self._discard(reply, WhyDiscarded.TRIED_AGAIN)
             self._retry(message)
         else:

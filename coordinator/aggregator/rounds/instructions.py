@@ -237,6 +237,7 @@ class ReportRound:
     asked, reported, needed: numbers of clusters in the batch; needed is 0 without a quorum.
     reason: a reason of TrainingReason, unless the round simply continues.
     awaited: the clusters whose replies to an open batch are missing.
+    needs_members: the training has members, and cannot continue without one of them.
     """
 
     round: int
@@ -248,6 +249,7 @@ class ReportRound:
     needed: int = 0
     reason: str = ""
     awaited: tuple[str, ...] = ()
+    needs_members: bool = False
 
 
 Instruction = (

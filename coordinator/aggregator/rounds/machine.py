@@ -34,8 +34,9 @@ Invariants (property-tested):
 
 The list of nodes that the app sees does not change while a waiting batch is open. The first NodesAsked after
 a batch was opened or a waiting batch was closed updates the list: it has the nodes that are connected or
-within their grace period. Further requests only add new nodes, so that an app that counts nodes and then
-samples that many finds them. A message to a node that has gone meanwhile is answered with error 5 at once.
+within their grace period, and all `members`. Further requests only add new nodes, so that an app that counts
+nodes and then samples that many finds them. A message to a node that has gone meanwhile is answered with
+error 5 at once.
 
 Late replies: see training.LateReplies. A late reply is always discarded if it is older than a used reply of
 the same node, so that an old update never follows a newer one. It counts only for the same action, and in the
@@ -92,7 +93,6 @@ class RoundMachine(batches.Batches):
         super().__init__(training, rules, now, resumes_in=resumes_in)
         self._opened_at = now
         self._quorum_since: float | None = None
-        self._roster_known = False
         self._wake_at: float | None = None
         self._last_round_report: instructions.ReportRound | None = None
 
@@ -185,8 +185,7 @@ class RoundMachine(batches.Batches):
         self._check_start()
 
     def _on_roster_changed(self, roster: tuple[events.RosterEntry, ...]) -> None:
-        self._roster_known = True
-        listed = {entry.node: entry for entry in roster}
+        self._roster = listed = frozenset(entry.node for entry in roster)
         for entry in sorted(roster, key=lambda entry: entry.node):
             node = self._node(entry.node)
             node.cluster = entry.cluster
@@ -200,6 +199,7 @@ class RoundMachine(batches.Batches):
                 reasons.ClusterReason.FETCHING_PACKAGES,  # gigabytes may take longer than any deadline
             )
             node.queued_until = math.inf if is_queued else min(node.queued_until, self._now)
+            node.waits_for_quota = entry.reason == reasons.ClusterReason.WAITING_FOR_QUOTA
             self._note_exit(node, entry.reason)
             self._update_agent_state(node, is_lost=entry.agent_lost)
             self._update_client_state(node, sentences.because(entry.reason, entry.message))
@@ -279,12 +279,15 @@ class RoundMachine(batches.Batches):
         for entry in roster:
             node = self._node(entry.node)
             node.cluster = node.cluster or entry.cluster
-            node.has_trained, before = number > 1, node.state
+            node.has_trained, node.has_taken_part, before = number > 1, True, node.state
             self._step_node(node, NodeFact.REMEMBERED)
             if node.state is transitions.Node.AWAY and before is not transitions.Node.AWAY:
                 node.why = "it has not come back since the aggregator was restarted"
                 self._await_start(node, self._client_start_seconds)
-        self._node_list.nodes = tuple(sorted(m.node for m in roster if self._node(m.node).reachable))
+        self._node_list.nodes = tuple(sorted(entry.node for entry in roster if self._is_listed(entry.node)))
+
+    def _is_listed(self, node: int) -> bool:
+        return self._node(node).reachable or self._is_member(node)
 
     def _await_start(self, node: records.NodeRecord, seconds: float) -> None:
         """Wait for a client that may have to be started. Without its agent, wait only for a running one."""
@@ -364,7 +367,7 @@ class RoundMachine(batches.Batches):
         return [(node.name, node.why or "never connected") for node in (*absent, *removed)]
 
     def _check_start(self) -> None:
-        if self._run is not transitions.Run.GATHERING or not self._roster_known:
+        if self._run is not transitions.Run.GATHERING or self._roster is None:
             return
         quorum = self._rules.quorum
         if self._connected_count < quorum:
@@ -377,7 +380,8 @@ class RoundMachine(batches.Batches):
             return
         if self._quorum_since is None:
             self._quorum_since = self._now
-        if not self._absent_ids or self._now >= self._quorum_since + self._rules.start_grace_seconds:
+        start_at = self._compute_start_check()
+        if not self._absent_ids or (start_at is not None and self._now >= start_at):
             self._step_run(RunFact.ENOUGH_CONNECTED)
             self._emit(instructions.StartApp())
 
@@ -395,10 +399,15 @@ class RoundMachine(batches.Batches):
     def _compute_start_check(self) -> float | None:
         if self._run is not transitions.Run.GATHERING:
             return None
-        if self._quorum_since is not None:
-            return self._quorum_since + self._rules.start_grace_seconds
         deadline = self._start_deadline
-        return None if deadline is None else self._opened_at + deadline
+        latest = None if deadline is None else self._opened_at + deadline
+        if self._quorum_since is None:
+            return latest
+        after_grace = self._quorum_since + self._rules.start_grace_seconds
+        # Trainings that wait for each other's quota would never start.
+        if self._needs_members and not all(self._node(node).waits_for_quota for node in self._absent_ids):
+            return None if latest is None else max(after_grace, latest)
+        return after_grace
 
     @property
     def _start_deadline(self) -> float | None:
@@ -414,7 +423,9 @@ class RoundMachine(batches.Batches):
         ):
             return
         listing = self._node_list
-        has_changed = listing.update({node.node for node in self._nodes.values() if node.reachable})
+        has_changed = listing.update(set(filter(self._is_listed, self._nodes)))
+        for node in listing.nodes if has_changed else ():
+            self._node(node).has_taken_part = True
         if self._open_batches or self._blocked or aside:
             return
         listing.count_request(self._now, has_changed=has_changed)
@@ -474,7 +485,10 @@ class RoundMachine(batches.Batches):
                 self._on_deadline_reached(self._open_batches[str(key)])
         start_check = self._compute_start_check()
         if start_check is not None and start_check <= self._now:
-            self._opened_at = self._skip_quota_waits(self._opened_at, self._absent_ids)
+            awaited = self._absent_ids
+            if self._quorum_since is not None:
+                awaited = [node for node in awaited if not self._node(node).waits_for_quota]
+            self._opened_at = self._skip_quota_waits(self._opened_at, awaited)
             start_check = self._compute_start_check()
         if start_check is not None and start_check <= self._now:
             self._check_start()
@@ -488,6 +502,8 @@ class RoundMachine(batches.Batches):
         report = self._build_round_report()
         if report is not None and (violation := next(iter(self._blocked.values()), None)):
             report = dataclasses.replace(report, reason=violation.reason, message=violation.message)
+        if report is not None and self._needs_members and self._node_list.nodes:
+            report = dataclasses.replace(report, needs_members=True)
         if report is not None and report != self._last_round_report:
             self._last_round_report = report
             self._emit(report)

@@ -54,6 +54,8 @@ class NodeRecord:
     open: dict[str, MessageRecord] = dataclasses.field(default_factory=dict)
     late_replies: list[MessageRecord] = dataclasses.field(default_factory=list)
     newest_counted: int = -1  # the number of its newest Train message whose own reply was used
+    has_taken_part: bool = False  # the app has seen it in its list
+    waits_for_quota: bool = False
     has_trained: bool = False  # its app has worked, so an error may pass
 
     @property
@@ -144,6 +146,7 @@ class BatchRecord:
     unsettled: int = 0
     reported: set[int] = dataclasses.field(default_factory=set)
     failed: dict[int, round_rules.Failure] = dataclasses.field(default_factory=dict)
+    excused: set[int] = dataclasses.field(default_factory=set)  # failed nodes that are not missing
     unreplayed: set[str] = dataclasses.field(default_factory=set)  # messages whose replies are delivered next
     # The names of the nodes whose replies are missing and that have not failed, by ascending node id.
     pending: dict[int, str] = dataclasses.field(default_factory=dict)

@@ -31,13 +31,18 @@ def may_help(
     error: events.Errored,
     node: records.NodeRecord,
     rules: round_rules.RoundRules,
+    *,
+    is_needed: bool = False,
 ) -> bool:
-    """Whether an error may be transient, and its message may have another attempt."""
+    """Whether an error may be transient, and its message may have another attempt.
+
+    is_needed: it is a member's, so the training fails without a reply.
+    """
     # A gate names a refusal that lasts, such as a spent budget. It only hides the failures of an app.
     is_refusal = error.code == release.STOPPED_CODE and not error.is_withheld
     is_refusal |= error.code == failures.UNDECLARED_RECORD_CODE
     batch = message.batch
-    has_quorum = batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
+    has_quorum = is_needed or batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
     return has_quorum and not is_refusal and node.has_trained and message.retries < rules.maximum_retries
 
 

@@ -23,6 +23,7 @@ class RoundRules:
     quorum: how many clusters, at least 1, are needed to start, and for every Train batch (at most as many as
         were asked).
     minimum_fraction: the part of the asked clusters, 0 to 1, that must send a valid reply to a Train batch.
+    needs_members: the manifest allows no dropouts; see `members`.
     deadline_seconds: above 0, for every batch and every wait for clusters; None for no deadline.
     late_replies: what to do with a valid Train reply that arrives after its batch was closed.
     grace_seconds: how long a batch with enough replies waits for the others; None: until the deadline.
@@ -50,6 +51,7 @@ class RoundRules:
     start_grace_seconds: float = 10.0
     start_deadline_seconds: float | None = None
     maximum_retries: int = 0
+    needs_members: bool = False
 
     def needed(self, recipients: int, *, tolerant: bool = False) -> int:
         """Return how many of the `recipients` clusters must report. tolerant: see `Tally`."""
@@ -79,9 +81,14 @@ def of_spec(spec: training.FederatedTrainingSpec, rounds: int = 0) -> RoundRules
     names = {field.name for field in dataclasses.fields(RoundRules)} & type(spec.round).model_fields.keys()
     round_fields: dict[str, Any] = {name: getattr(spec.round, name) for name in names}
     for name in ("minimum_fraction", "over_provision_fraction"):
-        round_fields[name] = Fraction(round_fields[name])
-    retries = spec.client.maximum_restarts
-    return RoundRules(quorum=spec.clusters.minimum, rounds=rounds, maximum_retries=retries, **round_fields)
+        round_fields[name] = Fraction(round_fields[name] or 0)
+    return RoundRules(
+        quorum=spec.clusters.minimum,
+        rounds=rounds,
+        maximum_retries=spec.client.maximum_restarts,
+        needs_members=not spec.allows_dropouts,
+        **round_fields,
+    )
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

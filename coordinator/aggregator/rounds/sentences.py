@@ -13,6 +13,7 @@ APP_FAILED = "its ClientApp failed"
 """Why a cluster with an error reply is missing. The errors follow the sentence, one line for each cause."""
 
 REPLY_STOPPED = "stopped at the gate"
+ALLOW_DROPOUTS = "set spec.round.minimumFraction to continue without some clusters"
 _WHOLE_SECONDS_FROM = 10
 
 
@@ -181,6 +182,10 @@ def quorum_lost(
     working_note = f" ({at_work} had not replied yet)" if at_work else ""
     count = f"{reported} of {clusters(recipients)} reported{working_note}, {_but_required(needed)}"
     return f"{app}{count}{list_missing(other_causes)}"
+
+
+def members_missing(missing: Sequence[tuple[str, str]]) -> str:
+    return f"every cluster that has taken part must reply{list_missing(missing)}"
 
 
 def too_few(

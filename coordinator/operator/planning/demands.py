@@ -52,7 +52,7 @@ def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.
         is_stalled=_is_stalled(snap, plan),
         app_minimum=_app_minimum(snap),
     )
-    return demand if is_running else _with_paused_round(demand, snap)
+    return demand if is_running else _with_paused_round(demand, snap, plan)
 
 
 def _is_stalled(snap: snapshot.Snapshot, plan: desired.DesiredState) -> bool:
@@ -75,8 +75,12 @@ def _app_minimum(snap: snapshot.Snapshot) -> int:
     return 1 + sum(client.state in selection.CLIENT_CONNECTED for client in progress.clusters.values())
 
 
-def _with_paused_round(demand: edge_queues.Demand, snap: snapshot.Snapshot) -> edge_queues.Demand:
-    """A round resumes only with enough of the clusters that it has asked."""
+def _with_paused_round(
+    demand: edge_queues.Demand, snap: snapshot.Snapshot, plan: desired.DesiredState
+) -> edge_queues.Demand:
+    """A round resumes only with all members, or else with enough of the clusters that it has asked."""
+    if members := frozenset(member.cluster for member in quorums.list_members(snap, plan.members)):
+        return dataclasses.replace(demand, awaited=members, awaited_minimum=len(members & demand.available))
     needs, rules = quorums.find_round_needs(snap), round_rules.of_spec(snap.training.spec)
     if not needs.asked:
         return demand

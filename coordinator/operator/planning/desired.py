@@ -137,7 +137,7 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
         stage=stage,
         members=memberships,
         assignments=assigned or _build_retry_assignments(snap, memberships, settings, failure),
-        roster=_build_roster(snap, stage, memberships),
+        roster=_build_roster(snap, stage, memberships, quorum),
         rules=round_rules.of_spec(
             snap.training.spec, 0 if _find_strategy(snap.training) is None else count_rounds(snap.training)
         ),
@@ -369,7 +369,10 @@ def count_rounds(training: snapshot.Training) -> int:
 
 
 def _build_roster(
-    snap: snapshot.Snapshot, stage: Stage, memberships: tuple[selection.Membership, ...]
+    snap: snapshot.Snapshot,
+    stage: Stage,
+    memberships: tuple[selection.Membership, ...],
+    quorum: quorums.Quorum,
 ) -> tuple[RosterMember, ...]:
     clusters = {cluster.name: cluster for cluster in snap.clusters}
     roster = []
@@ -379,6 +382,10 @@ def _build_roster(
             # With this reason, the aggregator waits without a deadline.
             member = RosterMember(
                 cluster.name, expected=True, reason=Reason.WAITING_FOR_QUOTA, message=_WAITS_FOR_A_SLOT
+            )
+        elif cluster.name in quorum.awaited_members:
+            member = RosterMember(
+                cluster.name, expected=True, reason=Reason.WAITING_FOR_QUOTA, message=membership.message
             )
         elif membership.assigned or membership.state is selection.State.LEFT:
             report = snap.reports.get(cluster.name) if selection.has_valid_report(cluster, snap) else None

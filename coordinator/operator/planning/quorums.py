@@ -1,7 +1,7 @@
 """Decides whether the selected clusters are enough for a training to start or to continue. Pure.
 
 A training needs spec.clusters.minimum clusters. A round that has begun also needs enough of the clusters that
-it has asked.
+it has asked. Unless its manifest allows dropouts, it needs every cluster that has taken part.
 
 A running training pauses when too many clusters are on hold: their owners' policies make them wait, or they
 are disconnected for so long that the aggregator is about to give them up. It also pauses when too few are
@@ -38,12 +38,14 @@ class Quorum:
     can_start: there would be enough if an aggregator started now.
     must_pause: a running aggregator has to end until clusters return.
     reason, message: those of the condition QuorumReached.
+    awaited_members: those for which the aggregator waits, because a pause would lose its rounds.
     """
 
     can_start: bool
     must_pause: bool
     reason: str
     message: str
+    awaited_members: frozenset[str] = frozenset()
 
     @property
     def is_reached(self) -> bool:
@@ -57,7 +59,10 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
     placed = [membership for membership in memberships if membership.placed]
     agreed = {entry.cluster for entry in placed if entry.agreed and entry.state is not State.LOST}
     available = {membership.cluster for membership in placed if is_available(snap, membership)}
-    missing_in_round = _find_missing_in_round(snap, memberships)
+    members = list_members(snap, memberships)
+    missing_in_round = _find_missing_members(snap, members) or _find_missing_in_round(snap, memberships)
+    is_confidential = snap.training.spec.confidential is not None and snap.aggregator.started
+    awaited_members = frozenset(missing_in_round if members and is_confidential else ())
 
     can_start = len(available) >= minimum and not missing_in_round
     if _has_aggregator_ended(snap):
@@ -66,9 +71,16 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         must_pause = not can_start
     else:
         is_below_minimum = _has_too_many_on_hold(snap, memberships) or _has_too_few_left(snap, memberships)
-        must_pause = is_below_minimum or bool(missing_in_round)
+        must_pause = (is_below_minimum or bool(missing_in_round)) and not awaited_members
 
-    if len(placed) >= minimum and missing_in_round:
+    if members and missing_in_round and len(placed) >= minimum:
+        reason = TrainingReason.WAITING_FOR_CLUSTERS
+        message = (
+            "The training needs every cluster that has taken part; waiting for "
+            f"{_join_names(missing_in_round)}. See status.clusters for details, or set "
+            "spec.round.minimumFraction to continue without some."
+        )
+    elif len(placed) >= minimum and missing_in_round:
         reason = TrainingReason.WAITING_FOR_CLUSTERS
         message = (
             f"The current round needs more replies; waiting for {_join_names(missing_in_round)}. See "
@@ -81,7 +93,7 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         reason, message = _explain_loss(snap, memberships, agreed)
     else:
         reason, message = _explain_wait(snap, memberships, agreed, available)
-    return Quorum(can_start, must_pause, reason, message)
+    return Quorum(can_start, must_pause, reason, message, awaited_members)
 
 
 def _explain_loss(
@@ -239,6 +251,30 @@ def find_round_needs(snap: snapshot.Snapshot) -> hub_messages.Needs:
 _BEFORE_A_ROUND = frozenset({"", instructions.Phase.WAITING_FOR_CLIENTS})
 
 
+def list_members(snap: snapshot.Snapshot, memberships: Sequence[Membership]) -> list[Membership]:
+    """Return the clusters that have taken part and are still selected; none if dropouts are allowed.
+
+    The aggregator decides that too, because only it knows whether the app waits for its replies.
+    """
+    needs = find_round_needs(snap)
+    if snap.training.spec.allows_dropouts or not needs.asked or _has_aggregator_ended(snap):
+        return []
+
+    def is_member(membership: Membership) -> bool:
+        name = membership.cluster
+        is_selected = membership.state is not State.EXCLUDED or membership.reason == Reason.TOO_MANY_TRAININGS
+        return is_selected and (name in needs.awaited or bool(snap.training.cluster_status(name).round))
+
+    return list(filter(is_member, memberships))
+
+
+def _find_missing_members(snap: snapshot.Snapshot, members: Sequence[Membership]) -> list[str]:
+    """A member that refuses or fails while the training runs is the aggregator's matter."""
+    if selection.was_paused(snap.training):
+        return [member.cluster for member in members if not is_available(snap, member)]
+    return [member.cluster for member in members if _is_on_hold(member) or not member.assigned]
+
+
 def _find_missing_in_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> list[str]:
     """Return the clusters that the current round lacks because they are on hold; empty if the round can
     continue.
@@ -246,7 +282,7 @@ def _find_missing_in_round(snap: snapshot.Snapshot, memberships: tuple[Membershi
     Other clusters cannot replace them, because they were not asked in this round.
     """
     round_needs = find_round_needs(snap)
-    if not round_needs.asked or _has_aggregator_ended(snap):
+    if not round_needs.asked or _has_aggregator_ended(snap) or not snap.training.spec.allows_dropouts:
         return []
     rules = round_rules.of_spec(snap.training.spec)
 

@@ -45,7 +45,14 @@ def digest(spec: api.FederatedTrainingSpec) -> str:
 
     Fields with their default do not count, so that a release with more fields gives the same digest.
     """
-    return _hash(_dump(spec, exclude=set(_NOT_TRAINED)))
+    return _hash(_dump(_omit_stored_defaults(spec), exclude=set(_NOT_TRAINED)))
+
+
+def _omit_stored_defaults(spec: api.FederatedTrainingSpec) -> api.FederatedTrainingSpec:
+    """The CRD of 0.12.0 has written these values into every spec, and its digests do not include them."""
+    if spec.round.minimum_fraction == "0":
+        spec = spec.model_copy(update={"round": spec.round.model_copy(update={"minimum_fraction": None})})
+    return spec
 
 
 def digest_fixed_fields(spec: api.FederatedTrainingSpec) -> str:

@@ -370,10 +370,9 @@ class Simulation:
         directory.mkdir(mode=0o700, exist_ok=True)
         resumed = self._options.resumed
         plan = scenario.with_accepted(self._plan, self._edges) if self._layout.pools else self._plan
-        scenario.write_hub(
-            scenario.with_settings(plan, ["spec.suspend=true"] if resumed else []),
-            directory / "hub.yaml",
-        )
+        settings = ["spec.suspend=true"] if resumed else []
+        settings += [f"spec.retry={resumed.retry}"] if resumed and resumed.retry else []
+        scenario.write_hub(scenario.with_settings(plan, settings), directory / "hub.yaml")
         expires_at = dt.datetime.now(dt.UTC) + TOKEN_LIFETIME + dt.timedelta(seconds=self._further_seconds)
         tokens = []
         for edge in self._plan.edges:
@@ -394,6 +393,7 @@ class Simulation:
             "interim_models": str(self._options.results / _INTERIM_MODELS),
             "stop_grace_seconds": monitor.STORING_SECONDS,
             "resumed_uid": str(resumed.uid) if resumed else "",
+            "retries_failed_trainings": self._options.request is not None,
             "publish_changes": True,
             "aggregator_log": str(logs / f"{AGGREGATOR}.log"),
             "rounds_file": str(self._options.results / round_history.FILE),
@@ -545,6 +545,12 @@ class Simulation:
     def _has_ended(self) -> bool:
         return self._monitor.outcome().state in monitor.FINAL_PHASES
 
+    @property
+    def _may_retry(self) -> bool:
+        """Whether the training has failed in a round from which it can continue."""
+        ending = read_status(self._live_status.training.get("status")).ending
+        return ending is not None and ending.retry_round is not None
+
     async def _suspend(self, coordinator: Child, state: Path) -> monitor.Statuses:
         """Suspend the training, and wait until its model is stored. See
         coordinator/operator/suspension.py.
@@ -674,6 +680,7 @@ class Simulation:
             spare_edges=resumed.spare_edges if resumed else tuple(spare_edges),
             seconds=outcome.seconds,
             transferred=outcome.bytes,
+            retry=(resumed.retry if resumed else 0) + self._may_retry,
             temporary_state=None if self._options.keep else state,
             janitor_pid=janitor.process.pid if janitor else None,
         )
@@ -683,9 +690,9 @@ class Simulation:
         return fingerprints.compute(self._plan, self._packed, self._data_files)
 
     def _save_checkpoint(self, state: Path) -> None:
-        """Save a training that has finished a round and has not ended, also after an error of the run."""
+        """Save a training that has finished a round and can continue, also after an error of the run."""
         outcome, request = self._monitor.outcome(), self._options.request
-        if request is None or self._has_ended or not outcome.rounds:
+        if request is None or (self._has_ended and not self._may_retry) or not outcome.rounds:
             return
         outcomes.describe_model(outcome, self._options.results)
         if outcome.model is None and outcome.rounds == 1:

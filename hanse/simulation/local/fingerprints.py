@@ -37,8 +37,10 @@ _Contents = list[tuple[str, object]]
 
 _MAY_CHANGE = (
     "spec.app.source",  # the app's files are compared
+    "spec.client.onStateLoss",
     "spec.model.from",  # the journal has a copy
     "spec.round.deadlineSeconds",
+    "spec.round.minimumFraction",
     "spec.server.onDivergence",
     "spec.signatures",
     "spec.tracking",
@@ -102,7 +104,8 @@ def compute(
 
 def changes(before: Mapping[str, str], now: Mapping[str, str]) -> list[str]:
     """Return the names of the inputs that differ, are new or are gone."""
-    return [name for name in {**before, **now} if before.get(name) != now.get(name)]
+    names = (name for name in {**before, **now} if not name.startswith(_MAY_CHANGE))
+    return [name for name in names if before.get(name) != now.get(name)]
 
 
 def digest_data(plan: scenario.Scenario, results: Path) -> str:

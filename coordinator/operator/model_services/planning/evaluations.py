@@ -156,7 +156,10 @@ def training(
             **{name: spec[name] for name in (*needed, "purpose") if name in spec},
             "strategy": {"name": training_api.EVALUATION, "rounds": 1, "parameters": shared_parameters},
             "clusters": {"selector": selector.manifest(), "minimum": minimum},
-            "round": {"deadlineSeconds": (spec.get("round") or {}).get("deadlineSeconds", 600)},
+            "round": {
+                "deadlineSeconds": (spec.get("round") or {}).get("deadlineSeconds", 600),
+                "minimumFraction": "0",
+            },
             "model": {**output, "keepRounds": 1},
         },
     }

@@ -1,0 +1,76 @@
+"""A simulation fails instead of completing with another model, and --resume continues it in that round."""
+
+from pathlib import Path
+
+import pytest
+from safetensors.numpy import load_file
+
+from tests.process import federations, running
+
+pytestmark = [pytest.mark.process, pytest.mark.slow]
+
+CLIENT_APP = """
+import os, pathlib, shutil
+
+import numpy as np
+from flwr.app import Array, ArrayRecord, ConfigRecord, Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+
+
+@app.train()
+def train(message, context):
+    number, name = int(message.content["config"]["server-round"]), context.node_config["name"]
+    signals = pathlib.Path(context.run_config["signals"])
+    with (signals / name).open("a") as log:
+        print(number, file=log)
+    if (name, number) == ("edge-3", 2) and (signals / "share-is-gone").exists():
+        raise OSError("the share is gone")
+    if (name, number) == ("edge-3", 2) and (signals / "volume-is-lost").exists():
+        (signals / "volume-is-lost").unlink()
+        shutil.rmtree(pathlib.Path.cwd().parent / "kept")
+        os._exit(4)
+    calls = context.state.get("kept", {"calls": 0})["calls"] + 1
+    context.state["kept"] = ConfigRecord({"calls": calls})
+    step = np.float32(calls * int(name[-1]))
+    arrays = {key: Array(array.numpy() + step) for key, array in message.content["arrays"].items()}
+    content = RecordDict({"arrays": ArrayRecord(arrays), "metrics": MetricRecord({"num-examples": 1})})
+    return Message(content, reply_to=message)
+"""
+"""Each edge adds its number times its count of calls, so three whole rounds give 2 + 4 + 6. It has no evaluation."""
+
+
+def fail_in_round_2(place: Path, fault: str) -> dict:
+    (place / fault).touch()
+    app = {"source": {"path": "app"}, "runConfig": {"signals": str(place), "rounds": 3}}
+    spec = {"app": app, "client": {"maximumRestarts": 1}}
+    project = federations.SimulationFiles(federations.honest(3), spec, client_app=CLIENT_APP).write(
+        place / "p"
+    )
+    failed = running.complete(place, "simulate", project, "--no-pool", "-o", "json")
+    assert failed.process.returncode == 1 and "simulate --resume" in failed.stderr, failed.diagnostics()
+    return failed.report
+
+
+def resume(place: Path, *settings: str) -> float | str:
+    """Return the model's value, or the reason of another failure."""
+    resumed = running.complete(place, "simulate", "--resume", "-o", "json", *(f"--set={s}" for s in settings))
+    assert resumed.stdout, resumed.diagnostics()
+    if resumed.report["state"] != "Completed":
+        return resumed.report["reason"]
+    assert (place / "edge-1").read_text().split() == ["1", "2", "3"], "no finished work is repeated"
+    return float(load_file(resumed.report["model"]["path"])["bias"][0])
+
+
+def test_it_gives_the_undisturbed_model_when_the_cause_is_gone(tmp_path: Path) -> None:
+    report = fail_in_round_2(tmp_path, "share-is-gone")
+    assert report["reason"] == "ClientAppFailed" and "edge-3" in report["message"]
+    assert resume(tmp_path) == "ClientAppFailed"
+    (tmp_path / "share-is-gone").unlink()
+    assert resume(tmp_path) == pytest.approx(12)
+
+
+def test_the_advised_fraction_lets_it_go_on_without_the_edge(tmp_path: Path) -> None:
+    assert "set spec.round.minimumFraction" in fail_in_round_2(tmp_path, "share-is-gone")["message"]
+    assert resume(tmp_path, 'spec.round.minimumFraction="0.5"') == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)

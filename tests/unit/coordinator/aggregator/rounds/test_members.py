@@ -1,0 +1,148 @@
+"""Without dropouts, every member answers every message, as docs/guide/configure-training.md states."""
+
+import dataclasses
+
+import pytest
+
+from coordinator.aggregator.rounds import events, instructions, round_rules
+from coordinator.aggregator.rounds import machine as rounds
+from federation.api import release
+from tests.fakes import round_machines, specs
+from tests.fakes.round_machines import only, push, reply
+
+RULES = dataclasses.replace(round_machines.RULES, needs_members=True, start_deadline_seconds=50)
+ERROR = events.Errored(2, "OSError")
+ALL = (("a", 1), ("b", 2), ("c", 3))
+KINDS = list(events.Kind)
+
+
+def start(rules: events.RoundRules = RULES) -> rounds.RoundMachine:
+    machine = round_machines.machine_of(3, rules)
+    machine.handle(events.NodesAsked(0, False))
+    return machine
+
+
+def roster(*nodes: int, now: float = 1, **fields) -> events.RosterChanged:
+    return events.RosterChanged(tuple(events.RosterEntry(n, f"edge-{n:02}", **fields) for n in nodes), now)
+
+
+def read_end(output: list) -> str:
+    """Return `closed`, the reason of a failure, or nothing for a batch that is still open."""
+    failures = [failure.reason for failure in only(output, instructions.FailTraining)]
+    (end,) = [*failures, *("closed" for _ in only(output, instructions.CloseBatch))] or [""]
+    return end
+
+
+@pytest.mark.parametrize(
+    ("spec", "needs_members"),
+    [
+        ({}, True),
+        ({"round": {"deadlineSeconds": 5, "overProvisionFraction": "0", "lateReplies": "Discard"}}, True),
+        ({"round": {"minimumFraction": "0"}}, False),
+        ({"round": {"graceSeconds": 0}}, False),
+        ({"round": {"overProvisionFraction": "0.3"}}, False),
+        ({"round": {"lateReplies": "NextRound"}}, False),
+        ({"strategy": {"name": "FedBuff", "rounds": 3}}, False),
+    ],
+)
+def test_only_the_manifest_allows_dropouts(spec: dict, needs_members: bool) -> None:
+    assert round_rules.of_spec(specs.spec(**spec)).needs_members == needs_members
+
+
+@pytest.mark.promise("Unless its manifest allows dropouts, a training never goes on without a member")
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    ("fault", "reason"),
+    [
+        (reply("c", 3, ERROR), "ClientAppFailed"),
+        (events.TimePassed(200), "DeadlineExceeded"),
+        (events.NodeRemoved(3, "ClientCrashed", "", 2), "QuorumLost"),
+    ],
+    ids=["error", "late", "gone"],
+)
+def test_a_missing_reply_ends_the_training(kind: events.Kind, fault, reason: str) -> None:
+    output = start().handle(push("1", *ALL, kind=kind), reply("a", 1), reply("b", 2), fault)
+    assert read_end(output) == reason
+    (failure,) = only(output, instructions.FailTraining)
+    assert "Missing: edge-03" in failure.message and "set spec.round.minimumFraction" in failure.remedy
+
+
+@pytest.mark.parametrize("sender", [events.Sender.OWN_LOOP, events.Sender.OLDER_API])
+def test_a_single_message_needs_its_reply_too(sender: events.Sender) -> None:
+    output = start().handle(push("1", ("c", 3), checked=False, sender=sender), reply("c", 3, ERROR))
+    assert read_end(output) == "ClientAppFailed"
+
+
+def test_an_update_that_the_strategy_excludes_is_missing() -> None:
+    output = start().handle(events.RepliesCollected(1, 2, ((3, "it has other records"),), 1))
+    assert read_end(output) == "QuorumLost" and not only(output, instructions.AcceptRound)
+
+
+def test_a_lost_member_stays_in_the_list_until_the_roster_omits_it() -> None:
+    machine = start()
+    machine.handle(push("1", ("a", 1), checked=False), reply("a", 1), events.LinkLost(3, 2))
+    machine.handle(events.NodesAsked(50, False))
+    assert machine.nodes() == (1, 2, 3)
+    machine.handle(push("2", ("b", 2), checked=False, now=51), reply("b", 2, now=51), roster(1, 2, now=52))
+    machine.handle(events.NodesAsked(53, False))
+    assert machine.nodes() == (1, 2)
+
+
+def test_a_restarted_aggregator_remembers_a_member_that_is_away() -> None:
+    machine = rounds.RoundMachine("demo/hospitals", RULES, 0, resumes_in=2)
+    away = events.RosterEntry(3, "edge-03", expected=False, reason="LinkLost")
+    machine.handle(events.RosterChanged((*roster(1, 2).roster, away), 0))
+    machine.handle(events.Resumed(roster(1, 2, 3).roster, 2, 0), events.NodesAsked(1, False))
+    assert machine.nodes() == (1, 2, 3)
+
+
+@pytest.mark.parametrize("edit", [roster(1, 2, now=3), events.RulesChanged(round_machines.RULES, 3)])
+def test_an_edit_lets_the_open_round_go_on(edit) -> None:
+    machine = start()
+    machine.handle(push("1", *ALL), reply("a", 1), reply("c", 3, ERROR))
+    assert read_end(machine.handle(edit, reply("b", 2, now=4))) == "closed"
+
+
+@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "error",
+    [
+        events.Errored(2, "<class 'ValueError'>:<'No evaluate function registered with name 'default''>"),
+        events.Errored(2, "Client does not implement `evaluate`"),
+        events.Errored(release.STOPPED_CODE, "the gate stopped the reply"),
+    ],
+)
+def test_only_an_evaluation_may_be_unimplemented_or_withheld(kind: events.Kind, error) -> None:
+    output = start().handle(push("1", *ALL, kind=kind), reply("a", 1), reply("b", 2), reply("c", 3, error))
+    assert (read_end(output) == "closed") == (kind is events.Kind.EVALUATE)
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_an_error_is_retried_before_it_ends_the_training(kind: events.Kind) -> None:
+    machine = start(dataclasses.replace(RULES, maximum_retries=1))
+    machine.handle(push("1", *ALL), *(reply(*pair) for pair in ALL))
+    output = machine.handle(push("2", ("d", 1), ("e", 3), kind=kind), reply("d", 1), reply("e", 3, ERROR))
+    assert only(output, instructions.RenewMessage) and not read_end(output)
+    assert read_end(machine.handle(reply("e", 3, ERROR, now=9))) == "ClientAppFailed"
+
+
+def test_an_app_that_pulls_its_updates_goes_on_without_a_node() -> None:
+    machine = start()
+    machine.handle(push("1", ("a", 1), waits=False), reply("a", 1), events.LinkLost(3, 2))
+    output = machine.handle(events.NodesAsked(50, False))
+    assert not read_end(output)
+    machine.handle(
+        push("2", ("b", 2), waits=False, now=51), reply("b", 2, now=51), events.NodesAsked(52, False)
+    )
+    assert machine.nodes() == (1, 2)
+
+
+@pytest.mark.parametrize(
+    ("reason", "starts_at"), [("", 50), ("WaitingForQuota", 5), ("FetchingPackages", None)]
+)
+def test_the_first_round_waits_for_every_cluster_that_needs_no_quota(reason: str, starts_at) -> None:
+    machine = rounds.RoundMachine("demo/hospitals", RULES, 0)
+    entries = (*roster(1, 2).roster, events.RosterEntry(3, "edge-03", reason=reason))
+    machine.handle(events.RosterChanged(entries, 0), events.NodeConnected(1, 0), events.NodeConnected(2, 0))
+    starts = (now for now in range(500) if instructions.StartApp() in machine.handle(events.TimePassed(now)))
+    assert next(starts, None) == starts_at

@@ -1,0 +1,95 @@
+"""A training without dropouts pauses for each member, whether or not the open round waits for it."""
+
+from __future__ import annotations
+
+import dataclasses
+
+import pytest
+import test_round_needs
+
+from coordinator.aggregator.rounds import events
+from coordinator.operator.planning import desired, runs
+from tests.fakes import specs
+
+Stage = desired.Stage
+
+
+def set_round(planned: test_round_needs.PlannedTraining, rules: dict, **fields) -> None:
+    spec = specs.spec(round=rules, clusters={"minimum": 2, **fields})
+    spec = planned.training.spec.model_copy(update={"round": spec.round, "clusters": spec.clusters})
+    planned.training = dataclasses.replace(planned.training, spec=spec)
+
+
+@pytest.fixture
+def planned() -> test_round_needs.PlannedTraining:
+    """Three clusters, of which two would be enough, have trained. Only c's evaluation is still open."""
+    planned = test_round_needs.PlannedTraining("abc", needs_members=True)
+    set_round(planned, {})
+    planned.handle(events.NodesAsked(0, False))
+    planned.ask("abc")
+    planned.answer("abc")
+    planned.ask("abc", kind=events.Kind.EVALUATE)
+    planned.answer("ab", kind=events.Kind.EVALUATE)
+    assert planned.reconcile() is Stage.RUNNING
+    return planned
+
+
+@pytest.mark.parametrize("name", "ac")
+def test_it_pauses_until_the_member_is_back(planned, name: str) -> None:
+    assert planned.report(**{name: test_round_needs.CLOSED}) is Stage.WAITING
+    assert planned.reconcile() is Stage.WAITING and not planned.failed
+    assert f"waiting for {name}" in desired.plan(planned.snap()).quorum.message
+    assert planned.report(**{name: test_round_needs.READY}) is not Stage.WAITING
+
+
+def test_the_advised_fraction_ends_the_pause(planned) -> None:
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
+    assert "set spec.round.minimumFraction" in desired.plan(planned.snap()).quorum.message
+    set_round(planned, {"minimumFraction": "0.5"})
+    assert planned.reconcile() is not Stage.WAITING
+
+
+def test_a_selector_without_the_member_ends_the_pause(planned) -> None:
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
+    planned.changes["c"] = {"labels": {"retired": "yes"}}
+    set_round(planned, {}, selector={"matchExpressions": [{"key": "retired", "operator": "DoesNotExist"}]})
+    assert planned.reconcile() is not Stage.WAITING
+
+
+def test_a_member_that_leaves_pauses_it(planned) -> None:
+    planned.changes["a"] = {"left": True}
+    assert [planned.reconcile(), planned.reconcile()] == [Stage.WAITING] * 2
+
+
+def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(planned) -> None:
+    spec = planned.training.spec.model_copy(update={"confidential": specs.spec(confidential={}).confidential})
+    planned.training = dataclasses.replace(planned.training, spec=spec)
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.RUNNING
+    planned.handle(events.TimePassed(planned.now + 5000))
+    assert not planned.failed
+
+
+@pytest.mark.parametrize(
+    ("fields", "digest"),
+    [
+        (
+            {"round": {"minimumFraction": "0"}, "model": {"keepRounds": 3}},
+            "1fda0149cc0e0a995db047bbadb8351c9f58068a2300929486e63de3b6d6dfec",
+        ),
+        (
+            {"round": {"minimumFraction": "0", "deadlineSeconds": 9}, "model": {"keepRounds": 1}},
+            "0b87c7f2213f116dd187e6a6b2e6649e9f92c480c1b52ffde03a644d2e107acf",
+        ),
+        (
+            {"round": {"minimumFraction": "0.0"}},
+            "31c9a99be72c20e2d9df93b66c54cc03718f553c6bf539c63f74cd9322573895",
+        ),
+        (
+            {"round": {"minimumFraction": "0.5"}},
+            "3eb3e438d5b59e6880c40415f9b82d07262abcb0d74e47fc3474145ac6a231f9",
+        ),
+    ],
+)
+def test_a_spec_that_0_12_has_stored_keeps_its_digest(fields: dict, digest: str) -> None:
+    """That release has computed the digests."""
+    assert runs.digest(specs.spec(**fields)) == f"sha256:{digest}"
