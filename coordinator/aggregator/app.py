@@ -143,6 +143,7 @@ class Aggregator:
             on_rounds=recovered.total.raised if recovered.total else lambda _: None,
             on_refusal=functools.partial(end_at_once, final_report.REFUSED),
             aggregator_host=self._host,
+            fatal_losses=recovered.fatal_losses,
         )
         driver = exchange.start()
         self._progress.recorder.add_sink(lambda _: driver.request_report())

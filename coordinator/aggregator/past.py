@@ -6,7 +6,7 @@ import dataclasses
 import functools
 
 from coordinator.aggregator import config as aggregator_config
-from coordinator.aggregator import exits, final_report, progress_collector
+from coordinator.aggregator import exits, final_report, progress_collector, state_losses
 from coordinator.aggregator.journal import database, errors, lock, schema
 from coordinator.aggregator.resume import call_history, noise_secret, recorded_seeds
 from coordinator.aggregator.serverapp import total_rounds
@@ -30,6 +30,7 @@ class Past:
     """The number of rounds in spec.strategy; None without that field."""
     plain_ids: int
     """See `MaskedGrid.fix_members`."""
+    fatal_losses: frozenset[state_losses.Kind]
 
 
 def recover(
@@ -39,6 +40,7 @@ def recover(
 ) -> Past:
     """Open the journal, or raise JournalUnusableError, LockHeldError or OSError."""
     journal = _open_journal(config)
+    stops_by_default = journal.ensure_fact(schema.STOPS_AT_LOSS, lambda: "" if journal.recovered else "yes")
     journal.reopen(config.retry)
     history = call_history.History(
         journal,
@@ -55,6 +57,7 @@ def recover(
         noise=noise_secret.NoiseSecret(journal, history, is_promised=is_promised),
         seeds=recorded_seeds.RecordedSeeds(journal, history.notes, lambda: history.has_begun_rounds),
         plain_ids=_read_plain_ids(journal, history) if spec.masks_updates else 0,
+        fatal_losses=state_losses.list_fatal_kinds(spec, stops_by_default=bool(stops_by_default)),
         sizes=monitor.SizeMonitor(spec, journal, progress, config.scratch_bytes),
     )
 

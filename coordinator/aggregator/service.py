@@ -21,6 +21,7 @@ from coordinator.aggregator import (
     hosts,
     hub_messages,
     progress_collector,
+    state_losses,
 )
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator.driver import app_handle, core
@@ -54,6 +55,7 @@ class Service:
         on_rounds: Callable[[int], None] = lambda _: None,
         on_refusal: Callable[[str], None] = lambda _: None,
         aggregator_host: hosts.Host,
+        fatal_losses: frozenset[state_losses.Kind] = frozenset(),
     ) -> None:
         """Store the dependencies. Nothing is opened yet.
 
@@ -70,6 +72,7 @@ class Service:
         self._on_rounds = on_rounds
         self._on_refusal = on_refusal
         self._host = aggregator_host
+        self._fatal_losses = fatal_losses
         self._loop = asyncio.new_event_loop()
         # A separate generator, because the renewal of certificates must not affect an app's random numbers.
         self._rng = random.Random()  # noqa: S311  (spreads retries, not used for security)
@@ -134,6 +137,7 @@ class Service:
             loop=self._loop,
             on_change=self._notify_hub,
             one_refusal_ends=spec.update_checks.on_violation is training.OnViolation.FAIL_TRAINING,
+            fatal_losses=self._fatal_losses,
         )
         self._server = server.ExchangeServer(
             config, spec, self._driver, self._progress, self._journal, self._host

@@ -11,12 +11,15 @@ import dataclasses
 import enum
 from collections.abc import Callable, Iterable
 
-from federation.api import sentences
+from federation.api import sentences, training
 from federation.models import cards
-from federation.wire import outbox
+from federation.wire import outbox, state_marks
 
 JOURNAL = "journal"
 """In place of a part of a client's state: the journal lacks messages that the client has answered."""
+
+SCRIPT = "variables or files"
+"""The part of a script's state that its client has reported as lost."""
 
 _NAMED_GROUPS = 5
 
@@ -56,6 +59,22 @@ def compare(found: str, expected: str, answered: str, is_recorded: Callable[[str
         return Kind.LOST
     # It may be newer than expected, after a message whose reply was no longer needed.
     return Kind.OLDER if outbox.number_of(found) < outbox.number_of(expected) else None
+
+
+def list_fatal_kinds(spec: training.FederatedTrainingSpec, *, stops_by_default: bool) -> frozenset[Kind]:
+    """Return the kinds of loss that end a training. With RestartRound, discarded work is accepted."""
+    choice = spec.client.on_state_loss
+    if not (stops_by_default if choice is None else choice is training.OnStateLoss.FAIL):
+        return frozenset()
+    restarts_rounds = spec.server.on_divergence is training.OnDivergence.RESTART_ROUND
+    return frozenset(Kind) - ({Kind.LATER} if restarts_rounds else set())
+
+
+def describe_failure(losses: Iterable[Loss], fatal_kinds: frozenset[Kind]) -> str:
+    """Return why a training must not go on; empty if it may. Repeated work and generators are no loss."""
+    fatal = [loss for loss in losses if loss.kind in fatal_kinds and loss.part in (state_marks.STATE, SCRIPT)]
+    step = "To accept that, set spec.client.onStateLoss to Continue."
+    return f"{describe(fatal)} {step}" if fatal else ""
 
 
 _WHAT = {

@@ -239,6 +239,11 @@ class TrainingReason(Documented):
         "The aggregated model contains NaN or infinity, although no update did. Lower the learning rate, or "
         "set spec.updateChecks.maximumNorm.",
     )
+    CLIENT_STATE_LOST = (
+        "ClientStateLost",
+        "A client has lost state on which the model may depend. To accept that, set spec.client.onStateLoss "
+        "to Continue, and retry the training.",
+    )
     MODEL_DIVERGED = (
         "ModelDiverged",
         "The loss has grown without bounds, so the stored model is unusable. Lower the learning rate, or set "

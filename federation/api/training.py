@@ -98,6 +98,13 @@ class OnDivergence(StrEnum):
     RESTART_ROUND = "RestartRound"
 
 
+class OnStateLoss(StrEnum):
+    """What to do if a client is known to have lost state on which the model may depend."""
+
+    FAIL = "Fail"
+    CONTINUE = "Continue"
+
+
 class RetrainPolicy(StrEnum):
     """What a change of the spec means for a training that has ended."""
 
@@ -462,6 +469,15 @@ class Client(ApiModel):
         meta.atomic(
             "give some clusters different resources or processes. The first entry that matches a cluster "
             "applies.",
+            Change.NEXT_START,
+        ),
+    ] = None
+    on_state_loss: Annotated[
+        OnStateLoss | None,
+        Doc(
+            "specifies what happens if a client's context.state is gone or does not match the journal, or if "
+            "a script's files or variables cannot be restored. With Continue, the model may differ from an "
+            "undisturbed run's. Defaults to Fail, or to Continue for a run that began under 0.12.0.",
             Change.NEXT_START,
         ),
     ] = None

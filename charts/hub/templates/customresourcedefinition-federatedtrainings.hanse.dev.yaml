@@ -383,8 +383,8 @@ spec:
                   minimumFraction:
                     description: minimumFraction is the fraction of the sampled clusters that must reply before
                       the deadline, as a decimal number from 0 to 1. It applies in addition to clusters.minimum.
-                      Defaults to "0". Limited to 11 characters. Updates take effect in the next round.
-                    default: '0'
+                      Unless this or another field for stragglers is set, every cluster that has taken part must
+                      answer each of its messages. Limited to 11 characters. Updates take effect in the next round.
                     maxLength: 11
                     pattern: ^(0(\.[0-9]{1,9})?|1(\.0{1,9})?)$
                     type: string
@@ -419,7 +419,6 @@ spec:
                 type: object
                 default:
                   deadlineSeconds: 600
-                  minimumFraction: '0'
                   overProvisionFraction: '0'
                   lateReplies: Discard
               client:
@@ -595,6 +594,16 @@ spec:
                     maxItems: 32
                     type: array
                     x-kubernetes-list-type: atomic
+                  onStateLoss:
+                    description: 'onStateLoss specifies what happens if a client''s context.state is gone or does
+                      not match the journal, or if a script''s files or variables cannot be restored. With Continue,
+                      the model may differ from an undisturbed run''s. Defaults to Fail, or to Continue for a run
+                      that began under 0.12.0. Possible values: Fail, Continue. Updates apply to processes that
+                      start afterwards.'
+                    enum:
+                    - Fail
+                    - Continue
+                    type: string
                   stopAfterIdleSeconds:
                     description: stopAfterIdleSeconds is the number of seconds without an open message after which
                       the edge stops a client to free its GPUs. The next message restarts the client with its saved

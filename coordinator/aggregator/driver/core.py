@@ -6,7 +6,7 @@ import asyncio
 import time
 from collections.abc import Callable, Sequence
 
-from coordinator.aggregator import client_ledger, progress_collector
+from coordinator.aggregator import client_ledger, progress_collector, state_losses
 from coordinator.aggregator.driver import (
     admission,
     client_links,
@@ -43,12 +43,14 @@ class Driver:
         wall_clock: Callable[[], float] = time.time,
         on_change: Callable[[], None] = lambda: None,
         one_refusal_ends: bool = False,
+        fatal_losses: frozenset[state_losses.Kind] = frozenset(),
     ) -> None:
         """Connect the parts.
 
         clock, wall_clock: monotonic seconds, and Unix seconds.
         on_change: called when a report to the coordinator is due.
         one_refusal_ends: a refused update ends the training (updateChecks.onViolation is FailTraining).
+        fatal_losses: the kinds of lost state that end it.
         """
         self._machine, self._progress, self._journal = machine, progress, journal
         self._on_change, self._one_refusal_ends = on_change, one_refusal_ends
@@ -61,7 +63,7 @@ class Driver:
         self._links = client_links.ClientLinks(journal, loop)
         self.stragglers = stragglers.Stragglers(self._links)
         self._messages = open_messages.OpenMessages(machine, journal, progress, self.mailbox, self.stragglers)
-        self._state_checks = state_checks.StateChecks(self._links, machine, progress)
+        self._state_checks = state_checks.StateChecks(self._links, machine, progress, fatal_losses)
         self._transfer_events: dict[tuple[int, str, str], events.TransferAdvanced] = {}
         self.revision = 0
         """Rises whenever the machine gets events."""
@@ -214,6 +216,7 @@ class Driver:
         self.stragglers.restore(late_messages)
         late_events = tuple(late.to_event() for late in late_messages)
         self.handle(events.Resumed(tuple(roster), round_number, self.clock.now(), late_events))
+        self._end_if_state_is_lost()  # a retry alone does not accept an earlier loss
 
     def list_nodes(self, *, aside: bool) -> list[tuple[int, str]]:
         self.handle(events.NodesAsked(self.clock.now(), aside))
@@ -284,6 +287,16 @@ class Driver:
 
     def on_reply_header(self, node: int, header: pb.MessageHeader) -> None:
         self._state_checks.check_reply(node, header)
+        self._end_if_state_is_lost()
+
+    def on_lost_work(self, node: int) -> None:
+        """Take a script's report of a loss, which comes before the reply that it has affected."""
+        self._state_checks.note_script_loss(node)
+        self._end_if_state_is_lost()
+
+    def _end_if_state_is_lost(self) -> None:
+        if self.mailbox.early_end is None and (message := self._state_checks.describe_failure()):
+            self.handle(events.StopAsked(reasons.TrainingReason.CLIENT_STATE_LOST, message))
 
     def on_reply(self, node: int, reply: payloads.ReceivedReply) -> None:
         """Take a reply that was received and checked, or refused because of its header."""

@@ -24,7 +24,9 @@ class StateChecks:
         links: client_links.ClientLinks,
         machine: rounds.RoundMachine,
         progress: progress_collector.Collector,
+        fatal_kinds: frozenset[state_losses.Kind],
     ) -> None:
+        self._fatal_kinds = fatal_kinds
         self._links, self._machine, self._progress = links, machine, progress
         self._resent_ids: dict[int, list[str]] = {}
         """The messages that an earlier process has sent to each node, until the node connects."""
@@ -56,6 +58,15 @@ class StateChecks:
             self._report_lost_work(node)
         for part, kind in ledger.note_marks(node, header.reply_to_message_id, header.state_marks):
             self._report_loss(node, part, kind)
+
+    def note_script_loss(self, node: int) -> None:
+        """Keep a loss that ends the training, because a restarted client may not report it again."""
+        if self._fatal_kinds and not self.describe_failure():
+            self._report_loss(node, state_losses.SCRIPT, state_losses.Kind.LOST)
+
+    def describe_failure(self) -> str:
+        """Return why the training must not go on with the state of its clients; empty if it may."""
+        return state_losses.describe_failure(self._progress.state_losses, self._fatal_kinds)
 
     def _report_lost_work(self, node: int) -> None:
         if node not in self._nodes_ahead:

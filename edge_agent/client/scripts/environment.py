@@ -12,6 +12,8 @@ from typing import Any, Final
 
 from flwr.app import ConfigRecord, RecordDict
 
+from edge_agent.client.scripts import losses
+
 RECORD: Final = "hanse.dev/script-environment"
 _CHANGES, _DATA_REVISION = "changes", "data-revision"
 
@@ -35,7 +37,7 @@ class ScriptEnvironment:
         record: Any = state.pop(RECORD, {})
         changes: _Changes = json.loads(record.get(_CHANGES, "{}"))
         if changes and record[_DATA_REVISION] != self._data_revision:  # a value may come from the rows
-            changes, self.lost = {}, ["the script's environment, because the data have changed"]
+            changes, self.lost = {}, [losses.describe_reload("the script's environment")]
         if changes != self._changes:
             for name, value in (self._originals | changes).items():
                 self._originals.setdefault(name, os.environ.get(name))

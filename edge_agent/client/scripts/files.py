@@ -28,7 +28,7 @@ from typing import Any, Final
 from flwr.app import ConfigRecord, RecordDict
 
 from edge_agent.client import app_copy, saved_state
-from edge_agent.client.scripts import arranging, copies, listings
+from edge_agent.client.scripts import arranging, copies, listings, losses
 from edge_agent.client.scripts.listings import OPEN_LOG, REMOVED, Listing
 from federation.system import durable
 from federation.telemetry import logs
@@ -80,7 +80,7 @@ class ScriptFiles:
         self._at_risk: Listing = {}
         self._rewritten: set[str] = set()
         """The files that a message has changed when they existed already."""
-        self._has_undone = self._is_abandoned = False
+        self._has_undone = self._is_abandoned = self._has_other_data = False
         self.is_rewound = False
         """Whether the script loads on the files of its last load."""
         self.has_repeated_load = False
@@ -126,7 +126,7 @@ class ScriptFiles:
             if record[_OBSTACLE] or self._directory.list_differences(earlier.listing):
                 self.lost.append(record[_OBSTACLE] or "the script's files")
         elif earlier.data_revision != self._load.data_revision:  # the copies may have withdrawn rows
-            self._at_risk = changes
+            self._at_risk, self._has_other_data = changes, True
         elif obstacle := self._rewind(earlier, changes):
             self.lost.append(obstacle)
 
@@ -223,7 +223,8 @@ class ScriptFiles:
             present = self._directory.entries.get(name, REMOVED)
             is_log = name in self._directory.handles and present.size_bytes >= entry.size_bytes
             if not is_log and not listings.is_alike(present, entry):
-                self.lost.append(_describe_file(name))
+                loss = _describe_file(name)
+                self.lost.append(losses.describe_reload(loss) if self._has_other_data else loss)
 
     # -- around a message ------------------------------------------------------------------------
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from flwr.app import Context, Message
 
 from edge_agent.client import link, shutdown, startup
-from edge_agent.client.scripts import environment, rehearsal
+from edge_agent.client.scripts import environment, losses, rehearsal
 from federation.api import ending_words
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
@@ -36,7 +36,7 @@ def keep_state(
             log.info("script restarted", name=names, detail=ending_words.SCRIPT_RESTARTED)
         logged.update(lost, doubts)
         if lost:
-            exchange.report_lost_state()
+            exchange.report_lost_state(losses.has_lost_work(lost))
         elif doubts:
             exchange.report_restarted_script()
         if script_files.obstacle:

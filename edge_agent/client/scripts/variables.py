@@ -31,7 +31,7 @@ import numpy as np
 from flwr.app import Array, ConfigRecord, Context, Message
 
 from edge_agent.client import module_variables, shutdown
-from edge_agent.client.scripts import large_values, library_state
+from edge_agent.client.scripts import large_values, library_state, losses
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
@@ -103,6 +103,7 @@ class ScriptState:
         self._reordered: set[str] = set()
         self._record: object = None
         """What the last call has put into `context.state`."""
+        self._has_lost_work = False
         self.is_incomplete = False
         """Whether a restart has reset something."""
 
@@ -115,13 +116,13 @@ class ScriptState:
     def around(
         self,
         app: shutdown.App,
-        report_lost_state: Callable[[], None],
+        report_lost_state: Callable[[bool], None],
         report_unsaved: Callable[[list[str]], None] = lambda _: None,
     ) -> shutdown.App:
         """Return the app with its variables in `context.state`.
 
         Args:
-            report_lost_state: Called if a restart has reset something.
+            report_lost_state: Called if a restart has reset something, with `losses.has_lost_work`.
             report_unsaved: Called with the variables that the next restart would reset, if there are any.
         """
 
@@ -133,7 +134,7 @@ class ScriptState:
                 self._report(sorted(self._changed))
             self._compare_with_earlier_start(context)
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
-                report_lost_state()
+                report_lost_state(self._has_lost_work)
             try:
                 return app(message, context)
             finally:
@@ -268,7 +269,7 @@ class ScriptState:
             return Array(dtype, shape, serialization, record[str(number)])
 
         if record.get(_DATA_REVISION, 0) != self._data_revision:
-            self._report(["the script's variables, because the data have changed"])
+            self._report([losses.describe_reload("the script's variables")])
             return
         try:
             variables = object_state.read(record[_STATE], self._origins, make_array)
@@ -289,6 +290,7 @@ class ScriptState:
 
     def _report(self, names: list[str]) -> None:
         self.is_incomplete = True
+        self._has_lost_work |= losses.has_lost_work(names)
         log.warning("not restored after the restart", reason=LogReason.NOT_RESTORED, name=", ".join(names))
 
 

@@ -38,7 +38,7 @@ def train(message, context):
     content = RecordDict({"arrays": ArrayRecord(arrays), "metrics": MetricRecord({"num-examples": 1})})
     return Message(content, reply_to=message)
 """
-"""Each edge adds its number times its count of calls, so three whole rounds give 2 + 4 + 6. It has no evaluation."""
+"""Each edge adds its number times its count of calls, so three rounds give 2 + 4 + 6. It never evaluates."""
 
 
 def fail_in_round_2(place: Path, fault: str) -> dict:
@@ -74,3 +74,11 @@ def test_it_gives_the_undisturbed_model_when_the_cause_is_gone(tmp_path: Path) -
 def test_the_advised_fraction_lets_it_go_on_without_the_edge(tmp_path: Path) -> None:
     assert "set spec.round.minimumFraction" in fail_in_round_2(tmp_path, "share-is-gone")["message"]
     assert resume(tmp_path, 'spec.round.minimumFraction="0.5"') == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)
+
+
+def test_a_lost_state_ends_it_until_the_user_accepts_the_loss(tmp_path: Path) -> None:
+    report = fail_in_round_2(tmp_path, "volume-is-lost")
+    assert report["reason"] == "ClientStateLost" and "edge-3 had lost" in report["message"]
+    assert "set spec.client.onStateLoss to Continue" in report["message"]
+    assert resume(tmp_path) == "ClientStateLost"
+    assert resume(tmp_path, "spec.client.onStateLoss=Continue") == pytest.approx(2 + (2 + 4 + 3) / 3 + 5)

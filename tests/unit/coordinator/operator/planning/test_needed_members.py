@@ -9,7 +9,7 @@ import test_round_needs
 
 from coordinator.aggregator.rounds import events
 from coordinator.operator.planning import desired, runs
-from tests.fakes import specs
+from tests.fakes import confidential, specs
 
 Stage = desired.Stage
 
@@ -62,7 +62,8 @@ def test_a_member_that_leaves_pauses_it(planned) -> None:
 
 
 def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(planned) -> None:
-    spec = planned.training.spec.model_copy(update={"confidential": specs.spec(confidential={}).confidential})
+    settings = scene.training(1, spec=confidential.SPEC).spec.confidential
+    spec = planned.training.spec.model_copy(update={"confidential": settings})
     planned.training = dataclasses.replace(planned.training, spec=spec)
     assert planned.report(c=test_round_needs.CLOSED) is Stage.RUNNING
     planned.handle(events.TimePassed(planned.now + 5000))

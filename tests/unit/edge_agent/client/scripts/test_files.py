@@ -428,7 +428,7 @@ def test_a_load_on_other_data_that_overwrites_a_changed_file_is_reported(tmp_pat
     script.start()
     script.train(1)
     script.start(data_revision=1)
-    assert script.files.lost == ["the file state/n.txt"]
+    assert script.files.lost == ["the file state/n.txt, because the data have changed"]
 
 
 @pytest.mark.parametrize("overwrites", [False, True])

@@ -166,7 +166,7 @@ def test_a_large_array_that_the_next_start_creates_differently_is_reported(
         client: Any = Client()
         client.sample = np.random.default_rng(start_seed).random(400_000)
         variables = script_state.ScriptState(client, lambda _: False, revision, compares_large=True)
-        variables.around(lambda *_: None, lambda: losses.append(True))(None, context)  # type: ignore[arg-type]
+        variables.around(lambda *_: None, losses.append)(None, context)  # type: ignore[arg-type]
     assert (bool(losses), "self.sample" in variables.lost()) == (is_lost, is_lost)
 
 
