@@ -720,14 +720,14 @@ class ModelOutput(ApiModel):
         ),
     ] = None
     keep_rounds: Annotated[
-        int,
-        Field(ge=1, le=10_000),
+        Annotated[int, Field(ge=1, le=10_000)] | None,
         Doc(
             "is the number of models that are kept under the training's name, including those of earlier "
-            "trainings. A model never displaces one from a training with more rounds.",
+            "trainings. A model never displaces one from a training with more rounds. If unset, no model is "
+            "deleted.",
             Change.NEXT_ROUND,
         ),
-    ] = 3
+    ] = None
     first: Annotated[
         FirstModel | None,
         Field(alias="from"),

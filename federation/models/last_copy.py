@@ -30,6 +30,10 @@ def list_unstored_rounds(spec: training_api.FederatedTrainingSpec, status: train
     return range(_stored_round(spec, status) + 1, status.current_round)
 
 
+def name_rounds(rounds: range) -> str:
+    return f"round {rounds[0]}" if len(rounds) == 1 else f"rounds {rounds[0]} to {rounds[-1]}"
+
+
 def must_keep_journal(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> bool:
     """Return whether the training can still continue, and only its journal has its finished rounds."""
     if training_status.has_ended(status):

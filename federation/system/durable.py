@@ -30,7 +30,14 @@ def sync(path: pathlib.Path) -> None:
     """Block until a file's content, or the names in a directory, are on the disk. Raises: OSError."""
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # do not wait for a pipe
     try:
-        operating_system.sync(descriptor)
+        if (
+            operating_system.read_file_system(descriptor) in operating_system.SMB_FILE_SYSTEMS
+            and path.is_file()
+        ):
+            with path.open("r+b") as writable:  # SMB ignores the sync of a descriptor that only reads
+                operating_system.sync(writable.fileno())
+        else:
+            operating_system.sync(descriptor)
     except OSError as error:
         if error.errno != errno.EINVAL or not path.is_dir():  # SMB shares cannot sync a directory
             raise
@@ -40,19 +47,24 @@ def sync(path: pathlib.Path) -> None:
 
 def sync_several(root: pathlib.Path, paths: Collection[pathlib.Path]) -> None:
     """Sync files and directories that are in `root`, unless they are gone. Raises: OSError."""
-    if len(paths) <= MOST_SEPARATE_SYNCS:
-        with contextlib.suppress(PermissionError):  # a file can only be synced alone if it can be opened
-            for path in paths:
-                with contextlib.suppress(FileNotFoundError):
+    if len(paths) > MOST_SEPARATE_SYNCS and operating_system.sync_tree(root):
+        return
+    try:
+        for path in paths:
+            with contextlib.suppress(FileNotFoundError):
+                if path.is_file() or path.is_dir():  # pipes and sockets have no content
                     sync(path)
-            return
-    operating_system.sync_tree(root)
+    except PermissionError:  # a file can only be synced alone if it can be opened
+        if not operating_system.sync_tree(root):
+            raise
 
 
 def sync_directory(root: pathlib.Path) -> None:
     """Sync a directory with all files and directories below it. Raises: OSError."""
     below = (path for path in root.rglob("*") if not path.is_symlink())
-    sync_several(root, [*itertools.islice(below, MOST_SEPARATE_SYNCS), root])
+    first = list(itertools.islice(below, MOST_SEPARATE_SYNCS))
+    if len(first) < MOST_SEPARATE_SYNCS or not operating_system.sync_tree(root):
+        sync_several(root, [*first, *below, root])
 
 
 @contextlib.contextmanager

@@ -25,11 +25,27 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import IO, Final
 
+from federation.system import releases
+
 LONGEST_TRANSFER_BYTES: Final = 2**30
 """The most bytes for one read or write. Linux shortens a call of 2 GiB or more, and macOS refuses it."""
 
 _PROC: Final = Path("/proc")
 _SYNC_FILE_RANGE_WRITE: Final = 2
+_SYNCFS_REPORTS_ERRORS: Final = (5, 8)
+
+SMB_FILE_SYSTEMS: Final = ("cifs", "smb3")
+_REMOTE_FILE_SYSTEMS: Final = (
+    *SMB_FILE_SYSTEMS,
+    "9p",
+    "beegfs",
+    "ceph",
+    "fuse",
+    "gpfs",
+    "lustre",
+    "nfs",
+    "virtiofs",
+)
 
 
 def memory_file() -> IO[bytes]:
@@ -47,7 +63,7 @@ def is_linux() -> bool:
 def c_function(name: str) -> Callable[..., int] | None:
     """Return a function of the C library; None if this system's library lacks it."""
     try:
-        function: Callable[..., int] = getattr(ctypes.CDLL(None), name)
+        function: Callable[..., int] = getattr(ctypes.CDLL(None, use_errno=True), name)
     except (OSError, AttributeError):
         return None
     return function
@@ -82,25 +98,41 @@ def sync(descriptor: int) -> None:
     os.fsync(descriptor)
 
 
-def sync_tree(directory: Path) -> None:
-    """Like `sync` for a directory and all below it, but the drive is flushed only once. Raises: OSError."""
+def sync_tree(directory: Path) -> bool:
+    """Sync a directory and all below it with one flush of the drive. Raises: OSError.
+
+    Returns False, with nothing synced, where that call proves nothing: before Linux 5.8 it reports no failed
+    write, and FUSE and network file systems need not pass it on.
+    """
     if not _is_syncing:
-        return
+        return True
     descriptor = os.open(directory, os.O_RDONLY | os.O_CLOEXEC)
     try:
         syncfs = c_function("syncfs")
-        if syncfs is None or syncfs(descriptor) != 0:
-            for path in directory.rglob("*"):
-                if path.is_symlink() or not (path.is_file() or path.is_dir()):
-                    continue
-                file_descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-                try:
-                    os.fsync(file_descriptor)
-                finally:
-                    os.close(file_descriptor)
-        sync(descriptor)
+        is_remote = read_file_system(descriptor).startswith(_REMOTE_FILE_SYSTEMS)
+        if syncfs is None or is_remote or releases.read_minor(os.uname().release) < _SYNCFS_REPORTS_ERRORS:
+            return False
+        if syncfs(descriptor) == 0:
+            return True
+        if (number := ctypes.get_errno()) in (errno.ENOSYS, errno.EPERM):  # a sandbox refuses the call
+            return False
+        raise OSError(number, os.strerror(number), str(directory))
     finally:
         os.close(descriptor)
+
+
+def read_file_system(descriptor: int) -> str:
+    """Return the type of an open file's file system, such as `cifs`; empty if the system does not list it."""
+    return _read_device_type(os.fstat(descriptor).st_dev)
+
+
+@functools.cache
+def _read_device_type(device: int) -> str:
+    with contextlib.suppress(OSError):
+        for line in (_PROC / "self/mountinfo").read_text(errors="replace").splitlines():
+            if line.split()[2] == f"{os.major(device)}:{os.minor(device)}":
+                return line.partition(" - ")[2].split()[0]
+    return ""
 
 
 def sync_data(descriptor: int) -> None:

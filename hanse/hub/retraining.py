@@ -77,7 +77,7 @@ async def retrain(
     if has_failed and not replace_failed:
         steps = ["pass --replace-failed to start a new run"]
         if discarded:
-            steps[0] += f", which discards its {_name_rounds(discarded)}"
+            steps[0] += f", which discards its {last_copy.name_rounds(discarded)}"
         if current.may_retry:
             steps.append(f"continue it with `{session.command('trainings', 'retry', training)}`")
         raise Refused(f"{training} is not retrained because its last run failed; {', or '.join(steps)}")
@@ -99,7 +99,7 @@ async def retrain(
 
     message = f"{training} starts run {number + 1} from {origin}"
     if discarded:
-        message += f"; this discards {_name_rounds(discarded)} of the failed run {number}"
+        message += f"; this discards {last_copy.name_rounds(discarded)} of the failed run {number}"
     elif has_failed:
         message += f"; this replaces the failed run {number}, and discards no finished round"
     url = changed.spec.get("model", {}).get("from", {}).get("url")
@@ -176,7 +176,3 @@ def find_served_model(service: stores.Object) -> dict[str, Any] | None:
         ):
             return model
     return None
-
-
-def _name_rounds(rounds: range) -> str:
-    return f"round {rounds[0]}" if len(rounds) == 1 else f"rounds {rounds[0]} to {rounds[-1]}"

@@ -10,9 +10,10 @@ from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Any
 
 from federation.api import ending_words, reasons
+from federation.api import training as training_api
 from federation.api.reasons import TrainingPhase
 from federation.kube import errors, object_watch, round_history
-from federation.models import training_status
+from federation.models import last_copy, training_status
 from federation.models.training_view import KIND, Training
 from hanse.api_server import kube_api
 from hanse.apps import on_clusters
@@ -209,6 +210,10 @@ class Deletion:
         for training, packed_app in self.trainings:
             ends = "" if training.has_ended else "; its pods stop, and it cannot be resumed"
             yield f"  training {training.full_name} ({training.phase}{ends})"
+            spec = training_api.read_spec(training.spec)[0]
+            if last_copy.must_keep_journal(spec, training.status):
+                rounds = last_copy.list_unstored_rounds(spec, training.status)
+                yield f"  its finished {last_copy.name_rounds(rounds)}, for which no model is stored"
             if packed_app:
                 yield f"  configmap {training.namespace}/{packed_app}, its packed app"
         yield "stored models are kept"

@@ -22,10 +22,11 @@ def sync(descriptor: int) -> None:
     _stamp(Path(f"/proc/self/fd/{descriptor}"))
 
 
-def sync_tree(directory: Path) -> None:
+def sync_tree(directory: Path) -> bool:
     for path in _list_files(directory):
         with contextlib.suppress(FileNotFoundError):
             _stamp(path)
+    return True
 
 
 def _stamp(path: Path) -> None:

@@ -830,8 +830,8 @@ spec:
                   keepRounds:
                     description: keepRounds is the number of models that are kept under the training's name, including
                       those of earlier trainings. A model never displaces one from a training with more rounds.
-                      Defaults to 3. Must be between 1 and 10000. Updates take effect in the next round.
-                    default: 3
+                      If unset, no model is deleted. Must be between 1 and 10000. Updates take effect in the next
+                      round.
                     maximum: 10000
                     minimum: 1
                     type: integer
@@ -936,8 +936,7 @@ spec:
                   message: endpoint is for a store s3://; for another one, use its URL or options.json of the Secret
                   rule: '!has(self.endpoint) || !has(self.store) || self.store.startsWith(''s3://'') || (has(self.from)
                     && has(self.from.url) && self.from.url.startsWith(''s3://''))'
-                default:
-                  keepRounds: 3
+                default: {}
               tracking:
                 description: tracking specifies the experiment trackers that receive the training's metrics and
                   model. Can be updated at any time.

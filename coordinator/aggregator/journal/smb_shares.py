@@ -9,8 +9,9 @@ from __future__ import annotations
 import contextlib
 from pathlib import Path
 
+from federation.system import operating_system
+
 _MOUNTS = Path("/proc/self/mounts")
-_TYPES = ("cifs", "smb3")
 _ADVICE = (
     "; its volume is an SMB share, such as Azure Files by default, whose locks SQLite cannot use: name a "
     "PVC on a disk or on NFS in spec.model.store"
@@ -24,4 +25,4 @@ def explain(directory: Path, mounts: Path = _MOUNTS) -> str:
         types = {Path(fields[1]): fields[2] for fields in map(str.split, mounts.read_text().splitlines())}
         place = directory.resolve()
         file_system = next((types[path] for path in (place, *place.parents) if path in types), "")
-    return _ADVICE if file_system in _TYPES else ""
+    return _ADVICE if file_system in operating_system.SMB_FILE_SYSTEMS else ""

@@ -192,11 +192,12 @@ class ModelSaver:
 
         latest: the round of an unfinished training. Its model must not displace those of later rounds.
         """
+        if (keep_rounds := self._spec.model.keep_rounds) is None:
+            return
         if (in_use := self._models_in_use()) is None:
             log.info("older models not removed", error="the hub has not said which are in use")
             return
         try:
-            keep_rounds = self._spec.model.keep_rounds
             model_store.prune(
                 self._build_url(), keep_rounds, self._read_key(), latest=latest, in_use={*in_use, place}
             )

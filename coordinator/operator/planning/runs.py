@@ -25,6 +25,7 @@ from federation.api import training as api
 from federation.models import last_copy, training_status
 from federation.models.training_view import Training
 
+_STORED_KEEP_ROUNDS = 3
 _FIXED = frozenset({meta.Change.NEVER, meta.Change.UNTIL_STARTED})
 
 
@@ -52,6 +53,8 @@ def _omit_stored_defaults(spec: api.FederatedTrainingSpec) -> api.FederatedTrain
     """The CRD of 0.12.0 has written these values into every spec, and its digests do not include them."""
     if spec.round.minimum_fraction == "0":
         spec = spec.model_copy(update={"round": spec.round.model_copy(update={"minimum_fraction": None})})
+    if spec.model.keep_rounds == _STORED_KEEP_ROUNDS:
+        spec = spec.model_copy(update={"model": spec.model.model_copy(update={"keep_rounds": None})})
     return spec
 
 

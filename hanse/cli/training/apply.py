@@ -102,8 +102,8 @@ def apply(
     training.
 
     If you change the app or its settings, the training starts over at round 1, and the command asks before it
-    stops a running training or deletes finished rounds. A stored model is kept until `spec.model.keepRounds`
-    newer ones have trained at least as long. `hanse logs --previous` shows the log of the previous attempt.
+    stops a running training or deletes finished rounds. Stored models are kept, unless you set
+    `spec.model.keepRounds`. `hanse logs --previous` shows the log of the previous attempt.
 
     Examples:
         # Submit a project, and show the app's output

@@ -39,6 +39,7 @@ _MAY_CHANGE = (
     "spec.app.source",  # the app's files are compared
     "spec.client.onStateLoss",
     "spec.model.from",  # the journal has a copy
+    "spec.model.keepRounds",
     "spec.round.deadlineSeconds",
     "spec.round.minimumFraction",
     "spec.server.onDivergence",

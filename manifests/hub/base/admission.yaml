@@ -370,6 +370,47 @@ spec:
   policyName: hanse-keep-teams
   validationActions: [Deny]
 ---
+# The PVC of a namespace's models and journals is deleted only with its namespace, or on purpose.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: hanse-keep-models
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/part-of: hanse
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    # Without resourceNames, which a request for several PVCs would pass.
+    resourceRules:
+      - apiGroups: [""]
+        apiVersions: ["*"]
+        resources: [persistentvolumeclaims]
+        operations: [DELETE]
+  validations:
+    # A PVC that never had a volume holds nothing.
+    - expression: |-
+        oldObject.metadata.name != "hanse-models" || oldObject.spec.?volumeName.orValue("") == "" ||
+        oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") == "true" ||
+        namespaceObject.?status.?phase.orValue("") == "Terminating"
+      messageExpression: >-
+        "this would delete all models and journals of the namespace; fetch the models that you need, then allow it with: kubectl -n "
+        + oldObject.metadata.namespace + " annotate pvc hanse-models hanse.dev/may-delete=true"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: hanse-keep-models
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/part-of: hanse
+spec:
+  policyName: hanse-keep-models
+  validationActions: [Deny]
+---
 # While the coordinator is installed, nobody deletes its namespace or definitions: all trainings would go with them.
 # Flux and Argo CD delete what an overlay no longer has. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.

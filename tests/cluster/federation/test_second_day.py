@@ -140,6 +140,7 @@ def test_a_training_names_each_obstacle_and_the_advice_works(clusters: Clusters)
         "a warning",
     )
 
+    clusters.kubectl(HUB, "annotate", "pvc/hanse-models", "hanse.dev/may-delete=true", "-n", team)
     clusters.kubectl(HUB, "delete", "pvc/hanse-models", "-n", team)
     change({"server": {"resources": {"requests": {"memory": "128Mi"}}}})
     client = counting.Victim(clusters, FIRST, "hindered")

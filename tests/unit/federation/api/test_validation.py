@@ -64,7 +64,7 @@ def test_defaults_of_a_training() -> None:
     assert spec.client.maximum_restarts == 3
     assert spec.client.image is None
     assert spec.server.image is None
-    assert spec.model.keep_rounds == 3
+    assert spec.model.keep_rounds is None
     assert spec.update_checks.maximum_update_bytes == 2 * 2**30
     assert spec.update_checks.maximum_examples == 2**40
     assert spec.update_checks.structure is training.Structure.AS_SENT

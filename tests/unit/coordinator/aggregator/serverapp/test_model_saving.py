@@ -16,11 +16,8 @@ from federation.models import model_store
 SPEC = {"app": {"source": {"path": "app"}}, "dataset": "heart"}
 
 
-def store_after(failures: int, reason: str, directory: Path) -> final_report.Finished:
-    """Store a model where the first attempts fail, because a file has the place of a directory."""
-    in_the_way = directory / "models"
-    in_the_way.touch()
-    settings = config.AggregatorConfig(
+def configure(directory: Path) -> config.AggregatorConfig:
+    return config.AggregatorConfig(
         namespace="cardiology",
         name="hospitals",
         uid="u1",
@@ -30,8 +27,15 @@ def store_after(failures: int, reason: str, directory: Path) -> final_report.Fin
         credential_directory=directory / "credentials",
         trust_domain="hanse.local",
         work_directory=directory,
-        model_store=in_the_way.as_uri(),
+        model_store=(directory / "models").as_uri(),
     )
+
+
+def store_after(failures: int, reason: str, directory: Path) -> final_report.Finished:
+    """Store a model where the first attempts fail, because a file has the place of a directory."""
+    in_the_way = directory / "models"
+    in_the_way.touch()
+    settings = configure(directory)
     progress, obstacles = progress_collector.Collector(), list[str]()
 
     def changed() -> None:
@@ -44,6 +48,21 @@ def store_after(failures: int, reason: str, directory: Path) -> final_report.Fin
     saver = model_saving.ModelSaver(settings, spec, progress, changed, models_in_use=lambda: None)
     ended = final_report.build(reason, "It has ended.")
     return saver.store(ended, ArrayRecord([np.ones(2)]), 5, model_saving.Origin({}))
+
+
+@pytest.mark.parametrize(("model", "count"), [({}, 5), ({"keepRounds": 3}, 3)])
+def test_only_keep_rounds_deletes_the_models_of_earlier_trainings(
+    tmp_path: Path, model: dict, count: int
+) -> None:
+    spec = training.FederatedTrainingSpec.model_validate(SPEC | {"model": model})
+    for number in range(1, 6):
+        settings = configure(tmp_path).model_copy(update={"uid": f"u{number}"})
+        saver = model_saving.ModelSaver(
+            settings, spec, progress_collector.Collector(), lambda: None, models_in_use=frozenset
+        )
+        ended = final_report.build("AllRoundsDone", "It has ended.")
+        saver.store(ended, ArrayRecord([np.full(2, number)]), number, model_saving.Origin({}))
+    assert len(list(tmp_path.rglob(model_store.MODEL))) == count
 
 
 @pytest.fixture(autouse=True)

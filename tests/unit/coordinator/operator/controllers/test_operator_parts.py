@@ -30,11 +30,11 @@ scene = controller_scene.scene
 
 
 @contextlib.asynccontextmanager
-async def running_training(scene: Scene) -> AsyncIterator[None]:
+async def running_training(scene: Scene, **spec) -> AsyncIterator[None]:
     work = asyncio.create_task(scene.controller.run(scene.store))
     try:
         await scene.cluster("zurich")
-        await scene.apply(clusters={"minimum": 1})
+        await scene.apply(clusters={"minimum": 1}, **spec)
         yield
     finally:
         work.cancel()
@@ -60,14 +60,18 @@ async def test_an_aggregator_whose_pod_waits_gets_a_new_certificate() -> None:
     assert scene.renewals == 1
 
 
-async def test_aggregators_may_prune_models_once_the_services_are_listed() -> None:
+@pytest.mark.parametrize(("model", "protected"), [({"keepRounds": 3}, frozenset()), ({}, None)])
+async def test_aggregators_may_prune_models_with_keep_rounds_once_the_services_are_listed(
+    model, protected
+) -> None:
+    """None tells every aggregator to delete nothing, also one of 0.12.0."""
     scene = Scene()
     scene.operator.models_in_use.await_services()
-    async with running_training(scene):
+    async with running_training(scene, model=model):
         assert list(scene.edges.protected_models.values()) == [None]
         scene.operator.models_in_use.services_listed()
         await scene.settle()
-        assert list(scene.edges.protected_models.values()) == [frozenset()]
+        assert list(scene.edges.protected_models.values()) == [protected]
 
 
 async def test_a_new_ca_restarts_the_aggregators(scene: Scene) -> None:

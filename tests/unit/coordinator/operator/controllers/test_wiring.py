@@ -111,7 +111,7 @@ async def test_the_order_of_planning_gives_no_training_the_only_slot() -> None:
 
 
 async def test_an_aggregator_learns_which_models_another_training_starts_from(scene: Scene) -> None:
-    await scene.apply()
+    await scene.apply(model={"keepRounds": 3})
     url = f"pvc://models/{KEY.namespace}/{KEY.name}/7"
     await scene.apply("tuned", suspend=True, model={"from": {"url": url}})
     assert scene.edges.protected_models["uid-3"] == {"7"}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 
 import pytest
+import scene
 import test_round_needs
 
 from coordinator.aggregator.rounds import events

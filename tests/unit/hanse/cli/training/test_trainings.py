@@ -207,10 +207,13 @@ def test_a_deletion_says_what_it_deletes_and_asks(hub: ContextTerminal) -> None:
     annotations = {"annotations": {"hanse.dev/app-digest": "sha256:1"}}
     packed = {"name": "hospitals-app", "namespace": "cardiology", **annotations}
     app = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": packed}
-    hub.put(app, in_second_round("hospitals"), in_second_round("others"))
+    running = in_second_round("hospitals")
+    running["status"]["round"] = {"current": 2}
+    hub.put(app, running, in_second_round("others"))
     unconfirmed = hub.hanse("trainings", "delete", "hospitals")
     assert unconfirmed.exit_code == 2
     assert "training cardiology/hospitals (Running; its pods stop" in unconfirmed.stderr
+    assert "its finished round 1, for which no model is stored" in unconfirmed.stderr
     assert "configmap cardiology/hospitals-app, its packed app" in unconfirmed.stderr
     assert hub.get("FederatedTraining", "hospitals")
     assert hub.hanse("trainings", "delete", "others", "--yes").exit_code == 0
