@@ -59,6 +59,9 @@ ROUNDS = "rounds"
 DIVERGED = "diverged"
 """The fact with the first call that the app did not repeat after a restart."""
 
+STAMPS = f"{READING}stamps"
+"""The fact with the stamped texts of the configs that the app has sent. See `resume.kept_stamps`."""
+
 STOPS_AT_LOSS = "stops-at-loss"
 """The fact that is empty if the run began under 0.12.0, where a client's lost state ended nothing."""
 

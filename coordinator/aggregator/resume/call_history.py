@@ -32,6 +32,7 @@ from coordinator.aggregator.journal import (
 from coordinator.aggregator.resume import (
     call_pattern,
     fallback,
+    kept_stamps,
     known_texts,
     recorded_contents,
     restart_notes,
@@ -99,6 +100,7 @@ class History:
         """
         self._journal = journal
         self.notes = restart_notes.RestartNotes(journal)
+        self.stamps = kept_stamps.KeptStamps(journal, self.notes)
         self.fallback = fallback.Fallback(journal, self.notes, restart, restarts_round=restarts_round)
         self._restarts_round = restarts_round
         self._on_divergence = on_divergence

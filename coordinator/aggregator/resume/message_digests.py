@@ -36,12 +36,12 @@ def describe_call(node: int, header: pb.MessageHeader, is_known: Callable[[str],
         is_known: Whether a string is the same in every process, although it may look like a stamp.
     """
     checksums = compute_checksums(header)
-    if next(_list_stamped(header), None) is None:
+    if next(list_stamped(header), None) is None:
         return replay.Call(node, fingerprint(header), checksums)
     masked = pb.MessageHeader()
     masked.CopyFrom(header)
     stamped_parts = set()
-    for name, value in _list_stamped(masked):
+    for name, value in list_stamped(masked):
         texts = [text for text in _list_texts(value) if stamps.has_stamp(text)]
         if not texts or not all(map(is_known, texts)):
             stamped_parts.add(name)
@@ -81,7 +81,8 @@ def _name_part(record: pb.Record, entry: pb.NamedValue) -> str:
     return f"{record.name}[{entry.name!r}]"[:_PART_CHARACTERS]
 
 
-def _list_stamped(header: pb.MessageHeader) -> Iterator[tuple[str, pb.Value]]:
+def list_stamped(header: pb.MessageHeader) -> Iterator[tuple[str, pb.Value]]:
+    """Yield the name and the value of each entry of the app's configs that has a stamp."""
     for record in header.records:
         if record.name.startswith(_HANSES_RECORDS):
             continue

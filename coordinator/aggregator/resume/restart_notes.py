@@ -34,6 +34,8 @@ class Topic(enum.StrEnum):
     """Variables that had another value in the process that wrote a restored snapshot."""
     CONFIG_KEYS = "config-keys"
     """Keys in which the clients get another stamp than before."""
+    KEPT_STAMPS = "kept-stamps"
+    """Keys in which the clients get the stamp of an earlier process."""
     SEEDS = "seeds"
     """Libraries whose new seed was replaced. Never the seed itself, which may be that of privacy noise."""
     OUTSIDE = "outside"
@@ -104,6 +106,10 @@ def _describe_differences(items: Mapping[Topic, Sequence[str]], restored_files: 
         notes.append(
             f"The ServerApp computed a new value for {_list(keys)}, which contains a time or a random id. If "
             "the clients use that value, for example to find their own files, the model may differ."
+        )
+    if keys := items[Topic.KEPT_STAMPS]:
+        notes.append(
+            f"The clients kept getting the first value of {_list(keys)}, which the app computed anew."
         )
     if libraries := items[Topic.SEEDS]:
         notes.append(

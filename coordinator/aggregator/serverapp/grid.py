@@ -243,7 +243,9 @@ class HanseGrid(Grid):
                         self._observer.sends(record, trains=kind is events.Kind.TRAIN)
                 phase.carried.update((id(record), record) for record in records)
                 phase.arrays = next((record for record in records if len(record)), phase.arrays)
-            phase.sent.append((message, flower_messages.to_wire(message, "")))
+            outgoing = flower_messages.to_wire(message, "")
+            self._history.stamps.restore(outgoing.header, self._history.known_texts.has)
+            phase.sent.append((message, outgoing))
         if not phase.sent:
             return None
         self._progress.participation.has_sent = True
