@@ -115,7 +115,7 @@ def test_dated_files_survive_a_full_disk_a_crash_and_a_resume(tmp_path, signals,
     assert_undisturbed(second, signals)
     plan.assert_reached()
     assert "After a restart" not in first.stderr + second.stderr + json.dumps(second.report)
-    assert "computed a new value for config['folder']" in second.report["message"]
+    assert "kept getting the first value of config['folder']" in second.report["message"]
 
 
 @pytest.mark.slow
