@@ -74,6 +74,8 @@ def describe_failure(losses: Iterable[Loss], fatal_kinds: frozenset[Kind]) -> st
     """Return why a training must not go on; empty if it may. Repeated work and generators are no loss."""
     fatal = [loss for loss in losses if loss.kind in fatal_kinds and loss.part in (state_marks.STATE, SCRIPT)]
     step = "To accept that, set spec.client.onStateLoss to Continue."
+    if any(loss.part == SCRIPT for loss in fatal):
+        step = f"The client's log at its edge names them. {step}"
     return f"{describe(fatal)} {step}" if fatal else ""
 
 

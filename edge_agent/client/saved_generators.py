@@ -37,6 +37,9 @@ log = logs.get_logger(__name__)
 MOST_UNCONFIRMED: Final = 16
 """The file has the states before this many messages. A strategy sends a client one message at a time."""
 
+UNREADABLE = "the random generators"
+"""What a process lacks if the file of the earlier one cannot be read."""
+
 MOST_NAMES: Final = 20
 """Of variables that a restart loses."""
 
@@ -111,7 +114,7 @@ class SavedGenerators:
             self._saved = _Saved.model_validate_json(self._files.read(_NAME))
         except (FileNotFoundError, ValueError, encrypted_files.NotReadable):
             # An older version has saved the state, or the disk was full or is damaged.
-            self.unrestored = ["the random generators"] if is_restart else []
+            self.unrestored = [UNREADABLE] if is_restart else []
             self._write()
         else:
             self._has_latest, self._is_written = False, True

@@ -60,6 +60,8 @@ def find(files: Mapping[str, bytes]) -> list[str]:
     strings = [*_list_values(_read_project(files).get("tool", {}))]
     strings += [string for source in sources for string in _list_strings(source)]
     words = {word for string in strings for word in _split_paths(string)}
+    # The name of a package also occurs in a logger's name or in build settings.
+    words -= {PurePosixPath(name).parent.name for name in files if name.endswith(".py")}
     # A pattern such as site*.json counts, but one that matches every file of a kind does not.
     patterns = [word for word in words if word.endswith(SUFFIXES) and word.rpartition(".")[0].strip("*")]
     return [

@@ -19,7 +19,7 @@ from federation.analytics.settings import Settings
 from federation.analytics.studies import plans
 from federation.analytics.training import validation as validation_settings
 from federation.analytics.training.schema import Schema
-from federation.api import client_settings, meta, validation
+from federation.api import client_settings, meta, noiseless_fields, validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
 from hanse.apps import packing, signature_files, stray_files
@@ -94,7 +94,14 @@ def write(
     if target.exists():
         raise Refused(f"{target} exists already; remove or rename it")
     run = _find_run(plan, [run] if run else records.readable(session))
-    if needed := earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords"):
+    if refusal := noiseless_fields.describe_refusal(plan.training.spec.privacy.manifest()):
+        raise Refused(f"no handout was written, because {refusal}")
+    needed = earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords")
+    if needed is None:
+        raise Refused(
+            f"no handout was written, because {run.name} has not checked its replies; simulate again"
+        )
+    if needed:
         raise Refused(f"no handout was written. {undeclared_records.describe(needed)}, and simulate again")
     packed = bundle.pack(plan.app_directory)
     stray_files.check(plan.app_directory, packed)

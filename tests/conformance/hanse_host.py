@@ -140,7 +140,7 @@ def _aggregator(
         "spec": {
             "app": {"source": {"path": "app"}, "runConfig": dict(run_config)},
             "dataset": "conformance",
-            "round": {"deadlineSeconds": DAY_SECONDS},
+            "round": {"deadlineSeconds": DAY_SECONDS, "minimumFraction": "0"},  # Flower goes on after errors
             **({"strategy": dict(strategy)} if strategy else {}),
             **overrides,
         },

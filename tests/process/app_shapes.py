@@ -64,7 +64,7 @@ def server_fn(context):
     def evaluate(number, arrays, config):
         with open(f"{folder}/log.txt", "a") as file:
             print(f"{number},", *(["end,"] if number == ROUNDS else []), sep="\\n", file=file)
-        return float(arrays[0][0]), {}
+        return -float(arrays[0][0]), {}  # a growing loss would fail the training
 
     fedavg = strategy.FedAvg(
         fraction_evaluate=0,

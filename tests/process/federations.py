@@ -17,6 +17,8 @@ from tests.fakes import resources
 
 API = "hanse.dev/v1alpha1"
 NAMESPACE, NAME = "lab", "tiny"
+WITH_DROPOUTS = {"round": {"deadlineSeconds": 86_400, "minimumFraction": "0"}}
+"""For a spec whose training goes on without a failed edge."""
 EXAMPLES = 10
 """What an honest edge says that it trained on."""
 

@@ -125,6 +125,7 @@ async def federation(
         "app": {"source": {"path": "app"}, "runConfig": {"signals": str(signals)}},
         "strategy": federations.strategy(rounds),
         "clusters": {"minimum": minimum},
+        **(federations.WITH_DROPOUTS if limits else {}),
     }
     policies: dict[str, list[Mapping[str, Any]] | None] = {
         edge: [federations.allow_all() | {"limits": {"rounds": most}}]

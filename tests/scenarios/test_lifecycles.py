@@ -12,6 +12,7 @@ from pathlib import Path
 import numpy as np
 import pytest
 
+from tests.process import federations
 from tests.scenarios import actors, apps
 from tests.scenarios.masked_trainer import MASKED, MASKED_TRAINER, PRIVATE, RELEASE
 
@@ -163,7 +164,7 @@ async def test_a_masked_round_is_repeated_until_its_sum_is_unmasked(tmp_path: Pa
     async with actors.run_federation(tmp_path, protection) as (team, _, owners):
         # Two gates refuse round 2, after the others have used their masks.
         team.signal("north-2.waits", "south-2.waits", "east-3.fails", "server-3.waits")
-        await team.apply(4, protection, clusters={"minimum": 3})
+        await team.apply(4, protection, clusters={"minimum": 3}, **federations.WITH_DROPOUTS)
         await team.wait_for_replies(2, ["west", "east"])
         for name in ("north", "south"):
             owners[name].allow(release=RELEASE | {"maximumReplies": 1})
@@ -195,7 +196,7 @@ async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no
     async with actors.run_federation(tmp_path, protection) as (team, second_team, _):
         # The round can do without North, until South fails too.
         team.signal("north-2.fails", "south-2.waits", "south-2.fails", "north-4.waits")
-        await team.apply(4, protection, clusters={"minimum": 1})
+        await team.apply(4, protection, clusters={"minimum": 1}, **federations.WITH_DROPOUTS)
         await team.wait(
             lambda: "ClientAppFailed" in [entry.get("reason") for entry in team.status.get("clusters", ())]
         )

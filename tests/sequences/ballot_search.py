@@ -38,7 +38,7 @@ DISTURBANCES = (*FAULTS, "unheard", "loses models", "pin", "restart", "re-creati
 
 
 class Bound(NamedTuple):
-    """kinds: of the edges: current, behind, new, private, or older, which runs 0.9.0.
+    """kinds: of the edges: current, behind, new or private.
     hours: how often an hour passes between two events. After the last event, any number of hours pass.
     """
 
@@ -279,8 +279,6 @@ class Search:
         if world.pin:  # a pinned version skips the comparison, and does not become the baseline
             return _with_edge(world, index, edge._replace(heard=Heard(State.SERVING, edge.baseline)))
         request = self.rule.choose_request(ballot, world.seats[index], self.rule.choose_default(ballot))
-        if edge.kind == "older":
-            request = request._replace(trial="")
         heard, needed = self._report(world, index, edge, request)
         if heard.state is State.STARTING and edge.fault != "stuck":
             if not edge.baseline and world.has_heard_of_model:
@@ -317,7 +315,7 @@ class Search:
             if verdicts[request.trial] is Verdict.PENDING:
                 needed = needed or request.trial
         rejected = wanted if state is State.KEPT_OLDER_VERSION else ""
-        sent = () if edge.kind == "older" else tuple(verdicts.items())
+        sent = tuple(verdicts.items())
         return Heard(state, edge.baseline, rejected, sent), needed
 
     # ---- the hub
@@ -339,7 +337,7 @@ class Search:
             heard = edge.heard
             report = None if heard is None else self.rule.Report(*heard[:3], dict(heard.verdicts))
             offline_since = -edge.offline_seconds if edge.fault == "offline" else None
-            edges[name] = self.rule.Edge(report, offline_since, edge.kind != "older")
+            edges[name] = self.rule.Edge(report, offline_since)
         facts = self.rule.Facts(
             now=0,
             rollout=str(seen.is_tolerant),
@@ -408,8 +406,7 @@ class Search:
                 is_outvoted = 2 * sum(not passes[index] for index in able) >= len(indexes)
                 _require(not is_outvoted, "the fastest edges do not decide alone")
         for edge, seat in zip(world.edges, world.seats, strict=True):
-            is_unable = edge.offline_seconds or (edge.kind == "older" and ballot.trial)
-            _require(not is_unable or seat.wait.until is None, "no edge is awaited in vain")
+            _require(not edge.offline_seconds or seat.wait.until is None, "no edge is awaited in vain")
         if number_of(ballot.accepted) < number_of(before.accepted):
             _require(ballot.accepted == earlier.replaced, "3")
             _require(self.rule.count(ballot).rejected, "only rejections bring the incumbent back")
@@ -445,7 +442,7 @@ class Search:
             )
         if any(max(older.scores) >= min(version.scores) for older in world.versions[:-1]):
             return
-        if any(edge.kind != "older" or version.passes_at_hub for edge in healthy):
+        if healthy:
             _require({world.at_hub, *(edge.baseline for edge in healthy)} == {newest}, "6")
         if version.passes_at_hub:
             refusing = [edge for edge in world.edges if edge.refuses not in ("", newest) and edge.baseline]

@@ -409,7 +409,7 @@ async def _take_advice(world: World, training: Training) -> None:
     elif "widen spec.clusters.selector" in why.message:
         await world.edit(place, {"clusters": {"selector": None}})
     elif not await _help_clusters(world, training):
-        if "lower spec.round.minimumFraction" in why.message:
+        if "spec.round.minimumFraction" in why.message:
             await world.edit(place, {"round": {"minimumFraction": "0"}, "clusters": {"minimum": 1}})
         elif "lower spec.clusters.minimum" in why.message:
             await world.edit(place, {"clusters": {"minimum": max(_able_count(world, training), 1)}})

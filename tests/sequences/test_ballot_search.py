@@ -15,13 +15,13 @@ BEHIND, NEW = ("current", "behind"), ("new", "new")
 SMALL_BOUNDS = [
     Bound(BEHIND, nights=1, disturbances=1, hours=0),
     Bound(PAIR, nights=2, disturbances=0, hours=0),
-    Bound(("private", "older"), nights=1, disturbances=1, hours=0),
+    Bound(("private", "current"), nights=1, disturbances=1, hours=0),
     Bound(("current", "new", "behind"), nights=1, disturbances=0, hours=1),
 ]
 LARGE_BOUNDS = [
-    *(Bound(("current", kind), 1, 2, 1) for kind in ("behind", "new", "private", "older")),
-    *(Bound(kinds, 2, 1, 0) for kinds in (BEHIND, NEW, ("private", "older"))),
-    *(Bound(("current", "behind", kind), 1, 1, 1) for kind in ("current", "new", "private", "older")),
+    *(Bound(("current", kind), 1, 2, 1) for kind in ("behind", "new", "private")),
+    *(Bound(kinds, 2, 1, 0) for kinds in (BEHIND, NEW, ("private", "current"))),
+    *(Bound(("current", "behind", kind), 1, 1, 1) for kind in ("current", "new", "private")),
     Bound(
         TRIO, 1, 2, 1, ("bad", "good only at the first edge"), ("rollout", "unheard", "restart", "offline")
     ),
@@ -102,7 +102,7 @@ CLAUSES = {
     ),
     "an edge that abstains is not awaited": (
         "(abstention := _find_abstention(ballot, before, edge, now))", "(abstention := None)",
-        narrow(("current", "older"), "good trial"), "no edge is awaited in vain",
+        narrow(PAIR, "good", "offline", hours=1), "no edge is awaited in vain",
     ),
     "a tie does not win": (
         "has_won = passes > rejections", "has_won = passes >= rejections", narrow(PAIR, SPLIT), FASTEST,

@@ -12,12 +12,16 @@ FIRST = hub.TEAMS[0], "first"
 TYPO = {"clusters": {"selector": {"matchLabels": {"region": "eruope"}}}}
 TOO_LARGE = {"server": {"resources": {"requests": {"memory": "64Gi"}}}}
 
+DROPOUTS = {"deadlineSeconds": world.DEADLINE_SECONDS, "minimumFraction": "0"}
+
 
 class Story(machine.Sequence):
-    def train(self, *, edges: int = 2, minimum: int = 2, min_nodes: int = 1, seconds: int = 30) -> None:
+    def train(
+        self, *, edges: int = 2, minimum: int = 2, min_nodes: int = 1, seconds: int = 30, **spec
+    ) -> None:
         """Return in the second round of a training."""
         self.begin(edge_count=edges)
-        self.step(self.world.apply(FIRST, minimum=minimum, min_nodes=min_nodes), seconds)
+        self.step(self.world.apply(FIRST, minimum=minimum, min_nodes=min_nodes, **spec), seconds)
 
     @property
     def training(self):
@@ -106,7 +110,7 @@ def test_a_training_waits_for_a_cluster_that_was_taken_from_it(story: Story, cau
 
 
 def test_an_app_that_waits_for_more_clusters_names_the_one_that_has_gone(story: Story) -> None:
-    story.train(minimum=1, min_nodes=2)
+    story.train(minimum=1, min_nodes=2, round=DROPOUTS)
     story.step(story.world.expel("kiel"), 70)
     assert story.shown == ("Waiting", "AppWaitsForClusters")
     assert "kiel (Expelled" in story.message
@@ -263,9 +267,14 @@ def test_who_stops_a_failed_training_frees_its_edges(story: Story) -> None:
 
 
 @pytest.mark.promise("A training waits while an owner deletes a dataset and declares it again")
-@pytest.mark.parametrize(("minimum", "seconds", "phase"), [(2, 1000, "Waiting"), (1, 70, "Running")])
-def test_a_deleted_data_set_is_waited_for(story: Story, minimum: int, seconds: int, phase: str) -> None:
-    story.train(minimum=minimum)
+@pytest.mark.parametrize(
+    ("minimum", "spec", "seconds", "phase"),
+    [(2, {}, 1000, "Waiting"), (1, {}, 1000, "Waiting"), (1, {"round": DROPOUTS}, 70, "Running")],
+)
+def test_a_deleted_data_set_is_waited_for(
+    story: Story, minimum: int, spec: dict, seconds: int, phase: str
+) -> None:
+    story.train(minimum=minimum, **spec)
     story.step(story.world.edges["kiel"].declare_dataset(False), seconds)
     assert (story.training.phase, story.training.current_round) == (phase, 2)
     assert [entry.reason for entry in story.training.clusters if entry.name == "kiel"] == [

@@ -37,11 +37,15 @@ OF_THE_AGENT = {
 OF_THE_RUNTIME = {"image", "limits", "requests", "maximum_restarts"}
 """The fields that say how a client is started. The client itself does not read them."""
 
+OF_THE_AGGREGATOR = {"on_state_loss"}
+"""The fields of spec.client on which only the aggregator acts."""
+
 IN_A_MANIFEST = {
     "image": "registry.example/app:2",
     "resources": {"requests": {"cpu": "3"}},
     "maximumRestarts": 17,
     "processes": 2,
+    "onStateLoss": "Continue",
     "stopAfterIdleSeconds": 30,
     "overrides": [{"selector": {}, "resources": {"requests": {"cpu": "5"}}}],
 }
@@ -63,7 +67,12 @@ def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
 
 
 @pytest.mark.parametrize(
-    "name", [field.alias or name for name, field in training.Client.model_fields.items()]
+    "name",
+    [
+        field.alias or name
+        for name, field in training.Client.model_fields.items()
+        if name not in OF_THE_AGGREGATOR
+    ],
 )
 def test_each_field_of_spec_client_changes_the_job(name: str) -> None:
     assert name in IN_A_MANIFEST, "add a value for the new field to IN_A_MANIFEST"

@@ -201,6 +201,7 @@ class Driver:
             sender=batch.sender,
             round=batch.round,
             first_round=batch.first_round,
+            is_of_fedbuff=batch.is_of_fedbuff,
             again=batch.is_resent,
             answered=frozenset(reply.message_id for _, reply in batch.recorded_replies),
         )

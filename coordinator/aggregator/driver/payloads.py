@@ -61,6 +61,7 @@ class Batch:
     sender: events.Sender
     round: int | None
     first_round: int = 0
+    is_of_fedbuff: bool = False
     is_resent: bool = False
     recorded_replies: Sequence[tuple[int, ReceivedReply]] = ()
 

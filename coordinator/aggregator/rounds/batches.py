@@ -81,7 +81,7 @@ class Batches(records.Ledger):
                 )
         self._step_run(RunFact.BATCH_PUSHED)
         checked = pushed.kind is events.Kind.TRAIN and pushed.waits and pushed.checked
-        self._is_asynchronous |= pushed.kind is events.Kind.TRAIN and not pushed.waits
+        self._is_asynchronous |= pushed.is_of_fedbuff
         if pushed.round is not None:
             self._round = pushed.round
         elif checked:
@@ -224,7 +224,8 @@ class Batches(records.Ledger):
             self._count_replies(batch), batch.rules, batch.round, batch.batch_id
         ):
             return
-        if batch.waits and (batch.is_overdue or not batch.unsettled):  # a retry keeps the others' replies
+        # Wait for the others, because a retry keeps their replies.
+        if (batch.is_overdue or not batch.unsettled) and not members.is_refused_by_all(batch):
             failed = {node: failure for node, failure in batch.failed.items() if node not in batch.excused}
             if self._fail_without(failed | self._list_overdue(batch), batch.round):
                 return
@@ -437,7 +438,7 @@ class Batches(records.Ledger):
             if members.is_excused(message.batch, verdict):
                 message.batch.excused.add(node.node)
             else:
-                is_needed = message.batch.waits and self._is_member(node.node)
+                is_needed = message.batch.waits and self._is_member(node.node)  # a pulled error is final
             if retries.may_help(message, verdict, node, self._rules, is_needed=is_needed):
                 message.app_error = verdict
                 self._training_round.errored[message.message_id] = message

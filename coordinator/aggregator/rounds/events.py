@@ -211,6 +211,7 @@ class BatchPushed:
     answered: frozenset[str] = frozenset()
     sender: Sender = Sender.STRATEGY
     first_round: int = 0
+    is_of_fedbuff: bool = False
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -4,8 +4,7 @@ A node becomes a member when the app first sees it in its list. It stays one, ho
 the hub's roster omits it. So the app samples as in an undisturbed run, and a missing reply ends the training
 before the app can compute a model without it. The hub pauses a training before it comes to that, if it can.
 
-The rule covers the batches for which the app waits. An app that pushes Train messages and pulls their
-replies, as FedBuff does, has chosen to go on with those that have arrived.
+An app that runs FedBuff has chosen to go on with the replies that have arrived, so it has no members.
 """
 
 from __future__ import annotations
@@ -30,6 +29,12 @@ def is_excused(batch: records.BatchRecord, error: events.Errored) -> bool:
     is_withheld = error.code == release.STOPPED_CODE
     has_no_evaluation = is_withheld or failures.lacks_evaluation(error.reason)
     return batch.is_for_gates or (batch.kind is events.Kind.EVALUATE and has_no_evaluation)
+
+
+def is_refused_by_all(batch: records.BatchRecord) -> bool:
+    """Whether every gate has stopped a query. Then no result is partial, and the app explains it."""
+    stopped = [failure for failure in batch.failed.values() if failure.why == sentences.REPLY_STOPPED]
+    return batch.kind is events.Kind.QUERY and len(stopped) == batch.recipients
 
 
 def describe_missing(missing: Collection[round_rules.Failure]) -> round_rules.Violation:

@@ -43,7 +43,9 @@ def may_help(
     is_refusal |= error.code == failures.UNDECLARED_RECORD_CODE
     batch = message.batch
     has_quorum = is_needed or batch.checked or (batch.is_of_older_api and batch.kind is events.Kind.TRAIN)
-    return has_quorum and not is_refusal and node.has_trained and message.retries < rules.maximum_retries
+    # An app that has never worked probably fails again.
+    has_worked = node.has_trained or (is_needed and (batch.round > 1 or batch.kind is events.Kind.EVALUATE))
+    return has_quorum and not is_refusal and has_worked and message.retries < rules.maximum_retries
 
 
 def is_due(

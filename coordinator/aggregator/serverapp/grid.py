@@ -315,6 +315,7 @@ class HanseGrid(Grid):
                     sender=self._identify_sender(phase),
                     round=phase.number,
                     first_round=self._observer.numbering.first_round,
+                    is_of_fedbuff=self._observer.has_fedbuff,
                     is_resent=not batch.new,
                     recorded_replies=[
                         self._history.contents.load_reply(reply, phase.messages[message_id].outgoing.header)

@@ -22,6 +22,7 @@ from federation.api import reasons, training
 from federation.flower import messages as flower_messages
 from federation.flower import model_files, randomness
 from federation.models import app_metrics, round_history
+from federation.strategies import FedBuff
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -67,7 +68,7 @@ class TrainingObserver:
         """The newest global arrays: those of a strategy, otherwise the last ones that the app sent."""
         self.round = 0
         """The round of these arrays."""
-        self.strategy_runs = False
+        self.strategy_runs = self.has_fedbuff = False
         """Whether a strategy's `start` has been called."""
         self.has_flowers_loop = False
         """Whether that `start` is Flower's own, which sends each round as one batch."""
@@ -138,6 +139,7 @@ class TrainingObserver:
         self.traps.adds_noise |= isinstance(strategy, randomness.NOISY_STRATEGIES)
         self.numbering.starts()
         self.strategy_runs = True
+        self.has_fedbuff |= isinstance(strategy, FedBuff)
         self.has_flowers_loop = not any(
             "start" in vars(cls) for cls in type(strategy).__mro__ if not cls.__module__.startswith("flwr.")
         )

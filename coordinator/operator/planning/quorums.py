@@ -77,8 +77,8 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         reason = TrainingReason.WAITING_FOR_CLUSTERS
         message = (
             "The training needs every cluster that has taken part; waiting for "
-            f"{_join_names(missing_in_round)}. See status.clusters for details, or set "
-            "spec.round.minimumFraction to continue without some."
+            f"{_join_names(missing_in_round)}. See status.clusters for details. To continue without a "
+            "cluster, remove it from spec.clusters.selector, or set spec.round.minimumFraction."
         )
     elif len(placed) >= minimum and missing_in_round:
         reason = TrainingReason.WAITING_FOR_CLUSTERS

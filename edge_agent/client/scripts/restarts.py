@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from flwr.app import Context, Message
 
-from edge_agent.client import link, shutdown, startup
+from edge_agent.client import link, saved_generators, shutdown, startup
 from edge_agent.client.scripts import environment, losses, rehearsal
 from federation.api import ending_words
 from federation.telemetry import logs
@@ -22,6 +22,7 @@ def keep_state(
     assert script_files is not None
     assert loaded.generators is not None
     script_variables.is_incomplete = bool(loaded.generators.unrestored)
+    script_variables.has_lost_work = bool(set(loaded.generators.unrestored) - {saved_generators.UNREADABLE})
     script_environment = environment.ScriptEnvironment(data_revision)
     app = script_variables.around(app, exchange.report_lost_state, exchange.report_unsaved_variables)
     logged: set[str] = set()

@@ -103,7 +103,7 @@ class ScriptState:
         self._reordered: set[str] = set()
         self._record: object = None
         """What the last call has put into `context.state`."""
-        self._has_lost_work = False
+        self.has_lost_work = False
         self.is_incomplete = False
         """Whether a restart has reset something."""
 
@@ -134,7 +134,7 @@ class ScriptState:
                 self._report(sorted(self._changed))
             self._compare_with_earlier_start(context)
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
-                report_lost_state(self._has_lost_work)
+                report_lost_state(self.has_lost_work)
             try:
                 return app(message, context)
             finally:
@@ -290,7 +290,7 @@ class ScriptState:
 
     def _report(self, names: list[str]) -> None:
         self.is_incomplete = True
-        self._has_lost_work |= losses.has_lost_work(names)
+        self.has_lost_work |= losses.has_lost_work(names)
         log.warning("not restored after the restart", reason=LogReason.NOT_RESTORED, name=", ".join(names))
 
 

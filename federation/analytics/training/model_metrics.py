@@ -17,6 +17,7 @@ import numpy.typing as npt
 from federation.analytics.disclosure.limits import MINIMUM_PERSONS
 from federation.analytics.reader.cells import Floats, Indices
 from federation.analytics.training.schema import Schema
+from federation.apps import declared_records
 from federation.models import app_metrics
 
 EXAMPLES: Final = "num-examples"
@@ -105,6 +106,7 @@ def of_classes(
     if len(classes) <= MATRIX_CLASSES:
         counts = dict(zip(_cell_names(classes), confusion.ravel().tolist(), strict=True))
     else:
+        declared_records.declare("metrics")  # these counts are lists, which leave only if they are declared
         counts = dict(zip(_BY_CLASS, _to_margins(confusion).tolist(), strict=True))
     return {
         "accuracy": int(confusion.trace()) / rows,

@@ -121,6 +121,7 @@ def _training(cell: cells.Cell, expectation: flower.Expectation) -> dict[str, An
         "clusters": {"minimum": 3} if Mode.MASKS in cell.modes else {},
         "communication": {"encoding": "Differences" if Mode.DIFFERENCES in cell.modes else "Plain"},
         "privacy": {},
+        "round": {"deadlineSeconds": 86_400, "minimumFraction": "0"},  # Flower goes on after errors
     }
     if cell.case.strategy is not None:
         spec["strategy"] = dict(cell.case.strategy)

@@ -138,6 +138,7 @@ def test_a_return_within_a_replay_does_not_diverge(training: Training) -> None:
 def run_masked(training: Training, main: str) -> pb.TrainingFinished:
     training.pack(APP + main)
     training.spec |= owned_edge.MASKED
+    training.spec["round"] = {**training.spec.get("round", {}), "minimumFraction": "0"}
     training.start()
     with contextlib.ExitStack() as stack:
         gates = wired.Gates(training, stack, {"assignment": {"rounds": 5}})

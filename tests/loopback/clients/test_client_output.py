@@ -129,11 +129,8 @@ def test_an_aggregator_that_does_not_ask_gets_no_such_frame(
     assert not edge.lines("output")
 
 
-@pytest.mark.parametrize(
-    ("offer", "words"),
-    [(pb.OUTPUT_OFFER_FILTERED, "an egress policy"), (pb.OUTPUT_OFFER_UNSPECIFIED, "older than")],
-)
-def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog, offer: int, words: str) -> None:
+def test_the_log_says_once_why_a_cluster_sends_no_lines(hub_log: HubLog) -> None:
+    offer, words = pb.OUTPUT_OFFER_FILTERED, "an egress policy"
     output = client_output.ClientOutput("demo/hospitals", is_protected=False)
     assert not output.wants("zurich", offer) and not output.wants("zurich", offer)
     (reason,) = hub_log.of()

@@ -51,7 +51,9 @@ app = ClientApp()
 def answer(message, context):
     return Message(message.content, reply_to=message)
 """
-SCRIPTS = '[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"'
+SCRIPTS = (
+    '[tool.hanse]\nsends = ["fitres.metrics"]\n[tool.hanse.scripts]\nserver = "job.py"\nclient = "job.py"'
+)
 SCRIPT = """
 import flwr as fl
 
@@ -72,7 +74,7 @@ def model(**settings: bool) -> RecordDict:
 
 
 def test_an_apps_state_and_generators_survive_a_hang_and_a_reload(federation: fakes.Federation) -> None:
-    edge, generator = Edge(federation, COMPONENTS, APP), random.Random(7)
+    edge, generator = Edge(federation, f'{COMPONENTS}\n[tool.hanse]\nsends = ["seen"]', APP), random.Random(7)
     state = edge.paths.client(ASSIGNMENT) / "state"
 
     def expect(total: int, message_type: str) -> None:

@@ -13,7 +13,7 @@ from tests.process import deaths, federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
-ONE_EDGE_IS_ENOUGH = {"clusters": {"minimum": 1}}
+ONE_EDGE_IS_ENOUGH = {"clusters": {"minimum": 1}, **federations.WITH_DROPOUTS}
 RETURNS_AT_ONCE = """
 from flwr.serverapp import ServerApp
 app = ServerApp()

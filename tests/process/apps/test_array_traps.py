@@ -61,7 +61,7 @@ def test_a_negative_variance_is_named_in_place_of_the_learning_rate(
     (tmp_path / "app/net.py").write_text(APP)
     setting = f"spec.app.runConfig.follows-advice={str(follows_advice).lower()}"
     run = start("simulate", hanse.new(tmp_path / "p", app=tmp_path / "app"), "--pool", "--set", setting)
-    assert run.wait() == 0, run.diagnostics()
+    assert run.wait() == (0 if follows_advice else 1), run.diagnostics()
     text = " ".join(run.stdout.split())
     assert ("the variance norm.running_var negative" in text) != follows_advice
     assert ("last round loss nan" in text.lower()) != follows_advice, text

@@ -48,12 +48,28 @@ def test_each_client_of_a_pool_has_its_own_script_and_data_and_runs_to_its_end(
     assert [file.read_text() for file in mine.glob("edges/*/results/lab/mine/files/calls.txt")] == ["3"] * 5
 
 
+def test_a_variable_that_a_crash_has_reset_ends_the_training(tmp_path: Path, start: Starter) -> None:
+    mine = create_with_data(tmp_path, edges=2, crashes=True, further="self.price = decimal.Decimal(site)")
+    run = start("simulate", mine, "-o", "json")
+    assert run.wait() == 1 and run.report["reason"] == "ClientStateLost", run.diagnostics()
+    assert "south: a restart of the ClientApp has reset self.price" in run.stderr
+
+
 @pytest.mark.promise("A script's client keeps its state through a crash")
 def test_a_crash_keeps_the_variables_and_the_result_names_what_it_cannot(
     tmp_path: Path, start: Starter
 ) -> None:
     mine = create_with_data(tmp_path, edges=2, crashes=True, further="self.price = decimal.Decimal(site)")
-    run = start("simulate", mine, "--keep", tmp_path / "run", "-o", "json")
+    run = start(
+        "simulate",
+        mine,
+        "--set",
+        "spec.client.onStateLoss=Continue",
+        "--keep",
+        tmp_path / "run",
+        "-o",
+        "json",
+    )
     assert run.wait() == 0, run.diagnostics()
     assert load_file(tmp_path / "run/model.safetensors")["0"] == pytest.approx(compute_model(2), abs=1e-12)
     # With a variable that cannot be saved, the file that the crash has left is not rolled back either.

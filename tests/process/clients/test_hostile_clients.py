@@ -53,7 +53,9 @@ def _run(tmp_path_factory: pytest.TempPathFactory, behaviours: list[str], **spec
     edges = federations.honest(2) | {name: {"behaviour": name} for name in behaviours}
     # All are there from the first round, however long they took to start.
     app = {"source": {"path": "app"}, "runConfig": {"wait-for": len(edges)}}
-    federations.SimulationFiles(edges, {"app": app, **spec}).write(place / "scenario")
+    federations.SimulationFiles(edges, {"app": app, **federations.WITH_DROPOUTS, **spec}).write(
+        place / "scenario"
+    )
     return running.simulate(place, place / "scenario")
 
 

@@ -65,11 +65,13 @@ class Draw:
         """Write the federation. Without the restart, a member that leaves still does."""
         (directory / "signals").mkdir(parents=True)
         leaves = self.difference == "member-leaves"
+        has_loss = self.difference in ("state-lost", "older-state", "older-journal")
         deadline_seconds = SLOW_REPLAY_DEADLINE_SECONDS if self.difference == "slow-replay" else 86_400
         spec: dict[str, Any] = {
             "clusters": {"minimum": 2},
-            "round": {"deadlineSeconds": deadline_seconds},
-            "client": {"maximumRestarts": 0 if leaves else 3},
+            "round": {"deadlineSeconds": deadline_seconds} | ({"minimumFraction": "0"} if leaves else {}),
+            "client": {"maximumRestarts": 0 if leaves else 3}
+            | ({"onStateLoss": "Continue"} if has_loss else {}),
             "server": {
                 "onDivergence": "RestartRound" if self.difference.endswith("goes-on") else "FailTraining"
             },

@@ -73,7 +73,7 @@ def test_it_gives_the_undisturbed_model_when_the_cause_is_gone(tmp_path: Path) -
 
 def test_the_advised_fraction_lets_it_go_on_without_the_edge(tmp_path: Path) -> None:
     assert "set spec.round.minimumFraction" in fail_in_round_2(tmp_path, "share-is-gone")["message"]
-    assert resume(tmp_path, "spec.round.minimumFraction=0.5") == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)
+    assert resume(tmp_path, 'spec.round.minimumFraction="0.5"') == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)
 
 
 def test_a_lost_state_ends_it_until_the_user_accepts_the_loss(tmp_path: Path) -> None:

@@ -28,6 +28,10 @@ PATIENT = {
 }
 
 
+LOCAL = {"Host": "localhost"}
+"""These servers listen on loopback, where they answer no other name."""
+
+
 class Endpoints(abc.AbstractResolver):
     """A Service of Kubernetes: each connection goes to one of the current endpoints, and stays there."""
 
@@ -85,7 +89,9 @@ class Load:
         connector = aiohttp.TCPConnector(resolver=self._endpoints, use_dns_cache=False, limit=1)
         async with aiohttp.ClientSession(connector=connector) as session:
             while True:
-                async with session.post("http://heart/v2/models/heart/infer", json=PATIENT) as answer:
+                async with session.post(
+                    "http://heart/v2/models/heart/infer", json=PATIENT, headers=LOCAL
+                ) as answer:
                     assert answer.status == 200, await answer.text()
                     content: dict[str, Any] = await answer.json()
                 async with self._answered:

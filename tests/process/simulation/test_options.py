@@ -150,7 +150,8 @@ QUICKLY_LOST = {patient.GRACE_VARIABLE: "0.1"}
 def test_drill_that_the_quorum_outlives(tmp_path: Path) -> None:
     """Two of three are enough: the killed edge is Lost with a sentence, all rounds are done."""
     edges = federations.honest(3) | {"edge-2": HANGS}
-    scenario = federations.SimulationFiles(edges, _spec(rounds=4)).write(tmp_path / "scenario")
+    spec = _spec(rounds=4) | federations.WITH_DROPOUTS
+    scenario = federations.SimulationFiles(edges, spec).write(tmp_path / "scenario")
 
     run = running.simulate(tmp_path, scenario, "--drill", "edge-2@2", environment=QUICKLY_LOST)
 

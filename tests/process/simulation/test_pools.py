@@ -259,7 +259,7 @@ def test_policies_and_errors_stay_with_their_edges(tmp_path: Path) -> None:
         "clipped": [federations.allow_all() | {"release": release}],
         "limited": [federations.allow_all() | {"limits": {"egressBytesPerDay": "1Mi"}}],
     }
-    spec = _spec(3, **{"rounds": 1, "fraction-evaluate": 0.0, "wait-for": 4})
+    spec = _spec(3, **{"rounds": 1, "fraction-evaluate": 0.0, "wait-for": 4}) | federations.WITH_DROPOUTS
     scenario = federations.SimulationFiles(edges, spec, policies=policies).write(tmp_path / "scenario")
 
     run = _completed(tmp_path, scenario, "--pool")
@@ -274,7 +274,7 @@ def test_policies_and_errors_stay_with_their_edges(tmp_path: Path) -> None:
 
 def test_a_crash_counts_only_for_its_edge(tmp_path: Path) -> None:
     edges = federations.honest(2) | {"faulty": {"behaviour": "exits-hard", "from-round": 2}}
-    spec = _spec(2, rounds=3) | {"client": {"maximumRestarts": 0}}
+    spec = _spec(2, rounds=3) | {"client": {"maximumRestarts": 0}} | federations.WITH_DROPOUTS
 
     run = _completed(
         tmp_path, federations.SimulationFiles(edges, spec).write(tmp_path / "scenario"), "--pool"

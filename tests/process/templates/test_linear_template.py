@@ -164,7 +164,8 @@ def test_the_first_sentence_names_each_edge_that_adds_no_row(study: Path, tmp_pa
     site = study / "edges/edge-2/site.yaml"
     site.write_text(site.read_text().replace("  volume:", "  columns: {deny: [outcome]}\n  volume:"))
 
-    results, _ = simulate(tmp_path, study, "--set", "spec.clusters.minimum=1")
+    dropouts = ("--set", "spec.clusters.minimum=1", "--set", 'spec.round.minimumFraction="0"')
+    results, _ = simulate(tmp_path, study, *dropouts)
     summary, page = report(results, alone=False)
 
     assert "; it is without edge-2 and edge-3 (too few persons would remain; to include" in summary

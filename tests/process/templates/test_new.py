@@ -44,7 +44,8 @@ def test_the_new_federation_trains(tmp_path: Path) -> None:
         manifest = shutil.copytree(study / "edges/south", study / "edges" / edge_name) / "site.yaml"
         manifest.write_text(manifest.read_text().replace("$(MOUNT_PATH)/data.csv", path))
         manifest.with_name("data.csv").write_text("area,rooms,age,price\nbig,3,20,250\n")
-    run = running.simulate(tmp_path, "House Prices", module="hanse.cli.main")
+    dropouts = ("--set", 'spec.round.minimumFraction="0.5"')
+    run = running.simulate(tmp_path, "House Prices", *dropouts, module="hanse.cli.main")
     assert run.process.returncode == 0, run.diagnostics()
     report = run.report
     assert (report["state"], report["training"]) == ("Completed", "lab/house-prices")

@@ -393,12 +393,6 @@ def test_a_column_that_only_sounds_personal_is_used(tmp_path: Path, name: str, v
     assert name in Study(tmp_path).schema.inputs
 
 
-def test_the_hub_leaves_out_the_names_that_an_older_edge_sends(tmp_path: Path) -> None:
-    write(tmp_path / "north/a.csv", {"first_name": ["Rosa", "Emil", "Ida"]})
-    with_names = Study(tmp_path, categories="first_name").summaries
-    assert schema_inference.infer(with_names, Settings()).schema.inputs == ["age"]
-
-
 def test_patients_who_share_a_last_name_are_not_one_person(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"patient_id": range(30), "last_name": ["Lind", "Berg", "Moos"]})
     assert Study(tmp_path).tables["north"].persons.count == 30

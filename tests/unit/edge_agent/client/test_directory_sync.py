@@ -55,7 +55,7 @@ def test_many_files_are_synced_together(tmp_path: Path, monkeypatch) -> None:
     calls = []
     system_calls.before(monkeypatch, "fsync", calls.append)
     directory_sync.DirectorySync(tmp_path).sync()
-    assert len(calls) == 1
+    assert calls == []
 
 
 @pytest.mark.parametrize("is_lost", [False, True])

@@ -59,7 +59,7 @@ def test_defaults_of_a_training() -> None:
     spec = parsed(a_training()).spec
     assert spec.clusters == training.Clusters(minimum=1, maximum=1000)
     assert spec.round == training.Round(
-        deadline_seconds=600, minimum_fraction="0", late_replies=training.LateReplies.DISCARD
+        deadline_seconds=600, minimum_fraction=None, late_replies=training.LateReplies.DISCARD
     )
     assert spec.client.maximum_restarts == 3
     assert spec.client.image is None

@@ -22,9 +22,12 @@ class Disk:
 
     def __init__(self, monkeypatch, file_system: str, kernel: str = "6.1.0", error: int = 0) -> None:
         self.error, self.whole_syncs, self.access_by_name = error, 0, {}
-        monkeypatch.setattr(operating_system, "_is_syncing", True)
-        monkeypatch.setattr(operating_system, "c_function", lambda _: self.syncfs)
-        monkeypatch.setattr(operating_system, "read_file_system", lambda _: file_system)
+        proc, device = Path.cwd().with_name(f"{Path.cwd().name}-proc"), Path.cwd().stat().st_dev
+        (proc / "self").mkdir(parents=True)
+        mount = f"36 35 {os.major(device)}:{os.minor(device)} / /data rw shared:1 - {file_system} source rw\n"
+        (proc / "self/mountinfo").write_text(mount)
+        monkeypatch.setattr(operating_system, "_PROC", proc)
+        monkeypatch.setattr(ctypes, "CDLL", lambda *_, **__: self)
         monkeypatch.setattr(os, "uname", lambda: types.SimpleNamespace(release=kernel))
         monkeypatch.setattr(os, "fsync", self.fsync)
 
@@ -38,6 +41,16 @@ class Disk:
         if not path.is_file():
             raise OSError(errno.EINVAL, "Invalid argument")
         self.access_by_name[path.name] = fcntl.fcntl(descriptor, fcntl.F_GETFL) & os.O_ACCMODE
+
+
+@pytest.fixture(autouse=True)
+def _without_caches():
+    cached = (operating_system.c_function, operating_system._read_device_type)
+    for function in cached:
+        function.cache_clear()
+    yield
+    for function in cached:
+        function.cache_clear()
 
 
 @pytest.fixture

@@ -28,6 +28,7 @@ clientapp = "demo.apps:client"
     [
         ("credentials.json", "", True),
         ("demo/credentials.json", "import demo.task", True),
+        ("demo/credentials.json", 'logging.getLogger("demo")', True),
         ("rows.jsonl", 'open("all-rows.jsonl")', True),
         ("data/rows.json", 'context.node_config["data"], settings.get("data"), {"data": 1}', True),
         ("data/rows.json", 'print("no data here")', True),

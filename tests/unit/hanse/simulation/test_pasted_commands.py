@@ -41,5 +41,5 @@ def test_whole_lines_can_be_pasted_whatever_the_folder_is_called(
             ["ui", str(run)],
             [str(study / "report.py")],
             ["serve", str(run)],
-            ["simulate", str(study), "--drill", "kiel@1"],
+            ["simulate", str(study), "--drill", "aggregator@1"],
         ]

@@ -45,7 +45,13 @@ def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
     text = capsys.readouterr().out
 
     expected = ("lab/tiny: Completed", "accuracy 0.500", "4.0 s to the first round", "2.0 kB to the edges")
-    for want in (*expected, "ab" * 32, "/runs/x/model.safetensors", "hanse ui /runs/x ", "--drill a@2"):
+    for want in (
+        *expected,
+        "ab" * 32,
+        "/runs/x/model.safetensors",
+        "hanse ui /runs/x ",
+        "--drill aggregator@2",
+    ):
         assert want in text
     summary.show(Console(width=120), outcome(), HERE, drilled=True)
     after_a_drill = capsys.readouterr().out
@@ -54,12 +60,13 @@ def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("minimum", "fraction", "target"), [(2, "0", "c"), (3, "0", "aggregator"), (2, "0.9", "aggregator")]
+    ("minimum", "fraction", "target"),
+    [(2, "0", "c"), (3, "0", "aggregator"), (2, "0.9", "aggregator"), (2, None, "aggregator")],
 )
 def test_the_suggested_drill_keeps_the_quorum(
     minimum: int, fraction: str, target: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    spec = {"clusters": {"minimum": minimum}, "round": {"minimumFraction": fraction}}
+    spec = {"clusters": {"minimum": minimum}, "round": {"minimumFraction": fraction} if fraction else {}}
     (tmp_path / live_status.FILE).write_text(json.dumps({"training": {"spec": spec}, "clusters": []}))
     clusters = [{"name": name, "state": "Completed"} for name in "abc"]
     summary.show(Console(width=120), outcome(results=str(tmp_path), clusters=clusters), HERE)
@@ -109,7 +116,8 @@ def test_the_next_command_is_for_the_same_run(capsys: pytest.CaptureFixture[str]
     summary.show(
         Console(width=120), outcome(), checkpoints.Request(directory="my runs", edges=3, settings=settings)
     )
-    want = "--set spec.clusters.minimum=3 --set 'spec.app.runConfig.note=two words' --edges 3 --drill a@2"
+    want = "--set spec.clusters.minimum=3 --set 'spec.app.runConfig.note=two words' --edges 3"
+    want += " --drill aggregator@2"
     assert f"simulate 'my runs' {want}" in capsys.readouterr().out
 
 

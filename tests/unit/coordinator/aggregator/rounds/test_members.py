@@ -126,9 +126,19 @@ def test_an_error_is_retried_before_it_ends_the_training(kind: events.Kind) -> N
     assert read_end(machine.handle(reply("e", 3, ERROR, now=9))) == "ClientAppFailed"
 
 
-def test_an_app_that_pulls_its_updates_goes_on_without_a_node() -> None:
+def test_another_app_that_pulls_its_replies_needs_them_all() -> None:
+    output = start().handle(push("1", *ALL, waits=False), reply("a", 1), reply("b", 2), reply("c", 3, ERROR))
+    assert read_end(output) == "ClientAppFailed"
+
+
+def test_the_app_explains_a_query_that_every_gate_refuses() -> None:
+    refusals = (reply(*pair, events.Errored(release.STOPPED_CODE, "no queries")) for pair in ALL)
+    assert read_end(start().handle(push("1", *ALL, kind=events.Kind.QUERY), *refusals)) == "closed"
+
+
+def test_fedbuff_goes_on_without_a_node() -> None:
     machine = start()
-    machine.handle(push("1", ("a", 1), waits=False), reply("a", 1), events.LinkLost(3, 2))
+    machine.handle(push("1", ("a", 1), waits=False, is_of_fedbuff=True), reply("a", 1), events.LinkLost(3, 2))
     output = machine.handle(events.NodesAsked(50, False))
     assert not read_end(output)
     machine.handle(

@@ -9,7 +9,7 @@ import scene
 import test_round_needs
 
 from coordinator.aggregator.rounds import events
-from coordinator.operator.planning import desired, runs
+from coordinator.operator.planning import desired, runs, snapshot
 from tests.fakes import confidential, specs
 
 Stage = desired.Stage
@@ -55,6 +55,15 @@ def test_a_selector_without_the_member_ends_the_pause(planned) -> None:
     planned.changes["c"] = {"labels": {"retired": "yes"}}
     set_round(planned, {}, selector={"matchExpressions": [{"key": "retired", "operator": "DoesNotExist"}]})
     assert planned.reconcile() is not Stage.WAITING
+
+
+def test_a_spare_cluster_does_not_keep_the_slot_of_a_member_that_was_away(planned) -> None:
+    set_round(planned, {}, maximum=3)
+    planned.names += "0"
+    planned.report(a=test_round_needs.CLOSED)
+    assert planned.report(c=snapshot.Report("REFUSED", "PolicyDenied")) is Stage.WAITING
+    planned.report(a=test_round_needs.READY, c=test_round_needs.READY)
+    assert [entry.cluster for entry in desired.plan(planned.snap()).members if entry.placed] == list("abc")
 
 
 def test_a_member_that_leaves_pauses_it(planned) -> None:

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client.scripts import copies, files, listings
+from edge_agent.client.scripts import copies, files
 from federation.system import durable
 from tests.fakes import script_shapes, sync_stamps, system_calls
 from tests.fakes.script_shapes import CREATE, FOLDER, IMPORTS, ROUND
@@ -325,14 +325,14 @@ def test_an_interrupted_change_of_a_hard_link_is_reported_and_keeps_the_link(tmp
 def test_a_file_that_vanishes_during_a_scan_does_not_end_rollbacks(
     tmp_path, monkeypatch, at_the_load
 ) -> None:
-    compute_digest = listings.compute_digest
+    open_path = Path.open
 
-    def remove_first(path: Path) -> str:
-        if path.name == "temporary":
+    def remove_before_reading(path: Path, mode: str = "r", *arguments, **options):
+        if (path.name, mode) == ("temporary", "rb"):
             path.unlink()
-        return compute_digest(path)
+        return open_path(path, mode, *arguments, **options)
 
-    monkeypatch.setattr(listings, "compute_digest", remove_first)
+    monkeypatch.setattr(Path, "open", remove_before_reading)
     create = "\npathlib.Path('temporary').write_text('1')"
     script = Script(tmp_path, FOLDER + CREATE + (create if at_the_load else ""))
     script.start()
