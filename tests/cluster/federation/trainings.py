@@ -163,7 +163,10 @@ class Clusters:
         self.apply(HUB, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
         self.kubectl(HUB, "delete", "ft", name, "-n", namespace, "--ignore-not-found")
         self.apply(HUB, app)
-        training = _own("FederatedTraining", name, namespace, defaults | spec)
+        spec = defaults | spec
+        if spec["clusters"].get("minimum", 1) < len(self.edges):  # such a test lets an edge drop out
+            spec["round"] = {"minimumFraction": "0", **spec["round"]}
+        training = _own("FederatedTraining", name, namespace, spec)
         if labels:
             training["metadata"]["labels"] = dict(labels)
         self.apply(HUB, training)
