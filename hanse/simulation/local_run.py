@@ -136,7 +136,7 @@ class LocalRun:
         earlier = earlier_runs.read_json(self.directory / outcomes.REPORT_FILE) if options.resumed else {}
         if earlier.get("state") == TrainingPhase.COMPLETED:  # only `fit_personal_state` was interrupted
             display.close()
-            return outcomes.Outcome(**earlier | {"results": str(self.directory)})
+            return dataclasses.replace(outcomes.Outcome(**earlier), results=str(self.directory))
         if options.request and options.request.track:
             from hanse.simulation import tracking  # importing aiohttp takes a fifth of a second
 

@@ -296,7 +296,8 @@ async def _put_service(api: client.Client, **spec: object) -> None:
         {
             "apiVersion": "hanse.dev/v1alpha1", "kind": "ModelService", "metadata": metadata,
             "spec": {"model": {"training": "hospitals"}, "replicas": {"minimum": 2, "maximum": 9}, **spec},
-            "status": {"conditions": [ready], "model": model, "replicas": 2, "clusters": [edge]},
+            "status": {"conditions": [ready], "model": model, "replicas": 2, "clusters": [edge],
+                       "hubVersion": "20-2"},
         }
     )  # fmt: skip
 
