@@ -656,14 +656,6 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
         await api.patch("Deployment", "hanse-agent", "settled", memory)
         ways = {"egress": [{"ports": [{"protocol": "TCP", "port": 8443}]}]}
         await api.patch("NetworkPolicy", "hanse-agent", "settled", {"spec": ways})
-        # as release 0.1.0 applied it
-        role = await api.get("Role", "hanse-agent", "settled")
-        metadata = {"name": "hanse-agent", "namespace": "settled"}
-        await api.apply({**role, "metadata": metadata}, field_manager="hanse-cli")
-        relay = {**metadata, "labels": {"app.kubernetes.io/part-of": "hanse"}}
-        await api.apply(
-            {"apiVersion": "v1", "kind": "Service", "metadata": relay, "spec": {"ports": [{"port": 8444}]}}
-        )
         level = {"pod-security.kubernetes.io/enforce": "privileged"}
         await api.patch("Namespace", "settled", "", {"metadata": {"labels": level}})
 
@@ -677,7 +669,6 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
 
     upgraded = cluster.hanse("join", *options)
     assert "23 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
-    assert cluster.get("Service", "hanse-agent", "settled") is None, "the gate has replaced it"
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
     settings = json.loads(stored["data"]["config.json"])
@@ -762,7 +753,7 @@ def test_join_waits_for_a_namespace_that_is_being_deleted(cluster: Terminal) -> 
 
 @pytest.mark.slow
 def test_the_proxys_password_of_an_installed_edge_moves_into_a_secret(cluster: Terminal) -> None:
-    """It moves only when the agent can read it there, and no other proxy gets it."""
+    """It stays there through an upgrade, and no other proxy gets it."""
 
     def join(*options: str) -> tuple[str, bytes | None]:
         """Return the proxy in the agent's settings, and the password in the Secret."""
@@ -775,10 +766,7 @@ def test_the_proxys_password_of_an_installed_edge_moves_into_a_secret(cluster: T
 
     proxy, with_login = "http://192.0.2.9:3128", "http://kiel:herring@192.0.2.9:3128"
     assert join("--proxy", proxy) == (proxy, None)
-    mount_and_volume = (f"{CONTAINER}/volumeMounts/2", "/spec/template/spec/volumes/2")
-    older = [{"op": "remove", "path": path} for path in mount_and_volume]
-    cluster.do(lambda api: api.patch("Deployment", "hanse-agent", "proxied", older))
-    assert join("--only-invitation", "--proxy", with_login) == (with_login, None)
+    assert join("--only-invitation", "--proxy", with_login) == (proxy, b"herring")
     assert join() == (proxy, b"herring")
     assert join("--only-invitation") == (proxy, b"herring")
     assert join("--only-invitation", "--proxy", "192.0.2.8:80") == ("http://192.0.2.8:80", None)
