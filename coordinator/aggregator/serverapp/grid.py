@@ -21,7 +21,7 @@ from coordinator.aggregator.driver import app_handle, payloads
 from coordinator.aggregator.journal import entries, replay
 from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.resume import call_history as history_module
-from coordinator.aggregator.resume import message_digests
+from coordinator.aggregator.resume import message_digests, restart_notes
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import observer
 from coordinator.aggregator.sizing import monitor
@@ -103,6 +103,7 @@ class HanseGrid(Grid):
         self._observer = training_observer or observer.TrainingObserver(progress, driver)
         self._is_legacy = history.in_phases = is_legacy
         self._clusters = {node.node: node.cluster for node in history.known_nodes}
+        self._given_nodes = set(self._clusters)
         self._spool_directory = spool_directory
         self._on_round = on_round
         self._on_replies = on_replies
@@ -126,6 +127,11 @@ class HanseGrid(Grid):
     def run(self) -> Run:
         return self._run
 
+    @property
+    def needs_every_node(self) -> bool:
+        """Whether the manifest allows no dropouts. An app that leaves a node out by itself should then fail."""
+        return self._progress.rules.needs_members
+
     def create_message(
         self,
         content: RecordDict,
@@ -139,11 +145,19 @@ class HanseGrid(Grid):
 
     def get_node_ids(self) -> list[int]:
         """Return the ids of the current nodes, ascending. They do not change while a batch is open."""
-        return [node.node for node in self._list_nodes()]
+        return [node.node for node in self._give_nodes()]
 
     def get_nodes(self) -> list[NodeInfo]:
         """Return the same nodes with the names of their clusters."""
-        return [NodeInfo(node_id=node.node, name=node.cluster) for node in self._list_nodes()]
+        return [NodeInfo(node_id=node.node, name=node.cluster) for node in self._give_nodes()]
+
+    def _give_nodes(self) -> list[entries.Node]:
+        nodes = self._list_nodes()
+        late = [node.cluster for node in nodes if node.node not in self._given_nodes]
+        self._given_nodes.update(node.node for node in nodes)
+        if late and self._round >= 1 and self.needs_every_node:
+            self._history.notes.add(restart_notes.Topic.LATE_CLUSTERS, late)
+        return nodes
 
     def _list_nodes(self) -> list[entries.Node]:
         nodes = list(self._history.list_nodes())

@@ -311,7 +311,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         reason, message = Reason.ENDED_EARLY, "The training ended before its last round."
     elif completed:
         completion = last_message.describe_completion(
-            snap, plan.rules.rounds, desired.count_rounds(snap.training)
+            snap, plan.members, plan.rules.rounds, desired.count_rounds(snap.training)
         )
         reason, message = completion.reason, completion.message
     else:
@@ -443,7 +443,9 @@ def _ending(snap: snapshot.Snapshot, plan: desired.DesiredState) -> training_end
         return None
     return (
         plan.failure
-        or last_message.describe_completion(snap, plan.rules.rounds, desired.count_rounds(snap.training))
+        or last_message.describe_completion(
+            snap, plan.members, plan.rules.rounds, desired.count_rounds(snap.training)
+        )
     ).ending
 
 

@@ -149,6 +149,15 @@ def name_absent_edges(
         use["without_reason"] = explain_absence(known_causes.values(), len(flags_by_edge))
 
 
+def describe_refusal(causes: Mapping[str, training.Cause], edge_count: int) -> str:
+    """Return why a training that allows no dropouts ends. causes: by edge that stays out."""
+    return (
+        f"the model would be without {sentences.listed(sorted(causes))}, because "
+        f"{explain_absence(causes.values(), edge_count)}. To accept a model that may be biased, set "
+        "spec.round.minimumFraction"
+    )
+
+
 def explain_absence(causes: Iterable[training.Cause], edge_count: int) -> str:
     """Return why some edges stay out, and the one flag or setting that includes them all."""
     different = sorted(set(causes))

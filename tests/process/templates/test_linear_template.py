@@ -141,7 +141,7 @@ def test_under_a_release_it_averages_and_weighs_by_evaluation_rows(
     assert "the number of evaluation rows is unknown" in page
 
 
-@pytest.mark.promise("An edge with too few persons does not end a training, and the result names it")
+@pytest.mark.promise("A training goes on without an edge of too few persons only if it allows dropouts")
 @pytest.mark.parametrize("has_masks", [False, True])
 def test_the_others_go_on_without_a_tiny_edge(
     plain: tuple, study: Path, tmp_path: Path, has_masks: bool
@@ -153,7 +153,14 @@ def test_the_others_go_on_without_a_tiny_edge(
             declare_examples(site)
     masks = ("--set", "spec.privacy.secureAggregation=Required") if has_masks else ()
 
-    results, card = simulate(tmp_path, study, "--set", "spec.clusters.minimum=3", *masks)
+    (tmp_path / "strict").mkdir()
+    refused = running.simulate(tmp_path / "strict", study, *masks)
+    assert refused.report["state"] == "Failed", refused.diagnostics()
+    assert "would be without edge-3, because too few persons" in refused.report["message"]
+    assert "set spec.round.minimumFraction" in refused.report["message"]
+
+    dropouts = ("--set", 'spec.round.minimumFraction="0"')
+    results, card = simulate(tmp_path, study, "--set", "spec.clusters.minimum=3", *dropouts, *masks)
 
     assert card["data_use"]["warnings"][0].startswith("The model is without edge-3")
     assert coefficients(results)[0, 0] == pytest.approx(coefficients(plain[1])[0, 0], rel=0.3)

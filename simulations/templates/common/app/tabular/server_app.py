@@ -41,7 +41,7 @@ class Strategy(FedAvg):
         self.withheld: dict[str, list[int]] = {}  # by edge; empty until it has sent more than errors
         self.causes: dict[str, training.Cause] = {}  # by edge that stays out
         self.grid: Any = None  # only during an evaluation, because a snapshot cannot hold it
-        self.is_measured = False
+        self.is_measured = self.needs_every_edge = False
         self.losses: list[float] = []  # of the held-out rows, after each round
 
     def new_weights(self) -> records.Weights:
@@ -80,6 +80,7 @@ class Strategy(FedAvg):
             server_round, records.pack(self.weights, self.schema), config, grid
         )
         self.names = survey.edge_names(grid)
+        self.needs_every_edge = getattr(grid, "needs_every_node", False)
         return [
             message
             for message in messages
@@ -110,6 +111,8 @@ class Strategy(FedAvg):
         if not nodes:
             explanation = usage.explain_absence(self.causes.values(), len(self.withheld))
             raise NoResult(f"each edge refuses, because {explanation}")
+        if self.causes and self.needs_every_edge:
+            raise NoResult(usage.describe_refusal(self.causes, len(self.withheld)))
         if self.fit and (stepped := self.fit.step(self.weights, survey.total(replies), nodes)):
             self.weights = stepped
         else:

@@ -8,8 +8,10 @@ import pytest
 import scene
 import test_round_needs
 
+from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import events
 from coordinator.operator.planning import desired, runs, snapshot
+from federation.api.training import read_status
 from tests.fakes import confidential, specs
 
 Stage = desired.Stage
@@ -104,3 +106,18 @@ def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(pl
 def test_a_spec_that_0_12_has_stored_keeps_its_digest(fields: dict, digest: str) -> None:
     """That release has computed the digests."""
     assert runs.digest(specs.spec(**fields)) == f"sha256:{digest}"
+
+
+def test_the_last_message_names_a_selected_cluster_that_never_took_part(planned) -> None:
+    planned.names += "de"
+    planned.changes["e"] = {"offered": frozenset()}
+    planned.reports["d"] = snapshot.Report("REFUSED", "PolicyDenied")
+    running = planned.snap()
+    progress = dataclasses.replace(
+        running.aggregator.progress, finished=final_report.build("AllRoundsDone", "Done.")
+    )
+    ended = dataclasses.replace(
+        running, aggregator=dataclasses.replace(running.aggregator, progress=progress)
+    )
+    message = read_status(scene.rendered(ended)).condition("Completed").message
+    assert message.endswith("The training was without d in all rounds.")
