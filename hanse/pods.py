@@ -52,11 +52,18 @@ def is_running(pod: client.Object) -> bool:
 
 @contextlib.asynccontextmanager
 async def temporary(
-    api: client.Client, pod: client.Object, seconds: float, *, home_namespace: str, retries_pull: bool = True
+    api: client.Client,
+    pod: client.Object,
+    seconds: float,
+    *,
+    home_namespace: str,
+    retries_pull: bool = True,
+    awaits_end: bool = False,
 ) -> AsyncIterator[str]:
     """Create a pod, yield its name once it is running, and delete it afterwards. Raises: Refused.
 
     home_namespace: that of the coordinator or the agent, which has the owner's settings for all pods.
+    awaits_end: let it end gracefully, and wait until its volumes are unmounted.
     """
     from federation.runtime import pod_defaults, pod_environments  # they import aiohttp
 
@@ -66,8 +73,35 @@ async def temporary(
     try:
         await wait_until_running(api, namespace, name, seconds, retries_pull=retries_pull)
         yield name
+        if awaits_end:
+            await _end_gracefully(api, namespace, name, seconds)
     finally:
         await kube_api.existed(api.delete("Pod", name, namespace, uid=metadata["uid"], grace_seconds=0))
+
+
+async def _end_gracefully(api: client.Client, namespace: str, name: str, seconds: float) -> None:
+    await kube_api.existed(api.delete("Pod", name, namespace))
+    try:
+        async with (
+            asyncio.timeout(seconds),
+            object_watch.following(api, "Pod", namespace, fields=f"metadata.name={name}") as changes,
+        ):
+            async for present in changes:
+                if not present:
+                    return
+    except TimeoutError as error:
+        raise Failed(f"Pod {namespace}/{name} has not ended after {seconds:g} s; check its node") from error
+
+
+async def _read_mount_failure(api: client.Client, namespace: str, name: str) -> str:
+    """Return why the pod's volume cannot be mounted, which only its Events say; empty if they say nothing."""
+    from federation.kube import errors  # it imports aiohttp
+
+    with contextlib.suppress(errors.KubernetesError):
+        for event in (await api.list("Event", namespace, fields=f"involvedObject.name={name}")).items:
+            if event.get("reason") in ("FailedMount", "FailedAttachVolume"):
+                return f"its volume cannot be mounted: {event.get('message', '')}"
+    return ""
 
 
 async def wait_until_running(
@@ -87,7 +121,8 @@ async def wait_until_running(
                 if not retries_pull and any(waiting.get("reason") in _IMAGE for _, waiting in _waiting(last)):
                     raise Failed(obstacle(last))
     except TimeoutError as error:
-        why = obstacle(last) or "no node has started it; see `kubectl get nodes`"
+        why = obstacle(last) or await _read_mount_failure(api, namespace, name)
+        why = why or "no node has started it; see `kubectl get nodes`"
         raise Failed(f"Pod {namespace}/{name} does not run after {seconds:g} s: {why}") from error
 
 

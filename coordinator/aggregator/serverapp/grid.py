@@ -129,7 +129,7 @@ class HanseGrid(Grid):
 
     @property
     def needs_every_node(self) -> bool:
-        """Whether the manifest allows no dropouts. An app that leaves a node out by itself should then fail."""
+        """Whether the manifest allows no dropouts. An app that leaves out a node should then fail."""
         return self._progress.rules.needs_members
 
     def create_message(

@@ -8,7 +8,7 @@ modules. Every answer is one line of JSON on standard output.
    its bytes. A file gets its name once it is complete.
 3. The line `null` ends the input.
 
-Before that, another pod, which mounts the claim read-only, answers with `describe_root`.
+Before that, another pod, which changes nothing in the claim, answers with `describe_root`.
 """
 
 import hashlib
@@ -16,6 +16,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import stat
 import sys
 import time
@@ -109,6 +110,7 @@ def touch() -> None:
 
 def wait(idle_seconds: float) -> None:
     """Return when nothing has been received for some time, so that a forgotten pod ends by itself."""
+    signal.signal(signal.SIGTERM, lambda *_: sys.exit())  # a container's first process would ignore it
     touch()
     while time.time() - ALIVE.stat().st_mtime < idle_seconds:
         time.sleep(1)

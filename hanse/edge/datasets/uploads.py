@@ -5,7 +5,8 @@ forwards the files to this pod. Pod Security `restricted` admits it. It runs whe
 node may decide where the claim's volume is created.
 
 A pod that mounts a volume for writing with an `fsGroup` makes the kubelet give every file on it that group,
-and access for that group. So a first pod looks at the volume read-only, which changes nothing.
+and access for that group. So a first pod looks at the volume without an `fsGroup`, which changes nothing.
+It mounts the volume for writing, because many drivers format no new disk for a pod that only reads.
 """
 
 from __future__ import annotations
@@ -53,6 +54,10 @@ _ADOPTED_MODE = stat.S_ISGID | stat.S_IRWXU | stat.S_IRWXG
 _CHANGE_GROUP = (
     "run `hanse datasets upload` with --change-group, which lets Kubernetes give every file in the PVC "
     "Hanse's group, with read and write access"
+)
+_WITHOUT_EFFECT = (
+    "Kubernetes does not change the group on NFS, hostPath and most ReadWriteMany volumes, even with "
+    f"--change-group, so give user {workload_pods.USER} write access on the storage itself"
 )
 
 
@@ -104,7 +109,7 @@ async def upload(
             sent = await _send(session, namespace, pod, files, claim=claim, replace=replace)
     except _Denied as error:
         if with_fs_group:
-            raise Failed(str(error)) from error
+            raise Failed(f"{error}; {_WITHOUT_EFFECT}") from error
         raise Refused(
             f"the upload has stopped, because user {workload_pods.USER} may not write to "
             f"{f'folder {folder} of ' if folder else ''}PVC {claim}, or read a file there; give that user "
@@ -115,12 +120,30 @@ async def upload(
 
 async def _is_fs_group_harmless(session: Session, namespace: str, claim: str, image: str) -> bool:
     """Return whether the volume has no files that the pod's fsGroup would change."""
+    is_openshift = await session.api.serves(workload_pods.OPENSHIFT)  # it gives every pod an fsGroup
+    if is_openshift and await _gets_new_disk(session, namespace, claim):
+        return True
     command = ("python3", "-c", _RUN, "describe", str(CLAIM))
-    async with claim_pod(session, namespace, claim, image, read_only=True) as pod:
-        admitted = await session.api.get("Pod", pod, namespace)  # OpenShift chooses the group
+    async with claim_pod(
+        session, namespace, claim, image, read_only=is_openshift, with_fs_group=is_openshift, is_followed=True
+    ) as pod:
+        admitted = await session.api.get("Pod", pod, namespace)
         async with containers.conversation(session.api, namespace, pod, command) as receiver:
             root = await anext(_answers(receiver))
-    return spares_files(root, admitted["spec"]["securityContext"].get("fsGroup"))
+    return spares_files(root, admitted["spec"]["securityContext"].get("fsGroup", workload_pods.USER))
+
+
+async def _gets_new_disk(session: Session, namespace: str, claim: str) -> bool:
+    """Return whether the claim has neither a volume nor a data source, and its class provisions disks."""
+    existing = await kube_api.absent_is_none(session.api.get("PersistentVolumeClaim", claim, namespace))
+    spec = existing["spec"] if existing else {}
+    if not spec.get("storageClassName") or any(map(spec.get, ("volumeName", "dataSource", "dataSourceRef"))):
+        return False
+    try:
+        storage_class = await session.api.get("StorageClass", spec["storageClassName"])
+    except (errors.NotFound, errors.Forbidden):
+        return False
+    return bool(storage_class["provisioner"] != "kubernetes.io/no-provisioner")
 
 
 def spares_files(root: Mapping[str, Any], fs_group: int | None) -> bool:
@@ -174,8 +197,13 @@ async def claim_pod(
     *,
     read_only: bool = False,
     with_fs_group: bool = True,
+    is_followed: bool = False,
 ) -> AsyncIterator[str]:
-    """Run a pod that has the claim at CLAIM, and remove it. Yields its name. Raises: Refused."""
+    """Run a pod that has the claim at CLAIM, and remove it. Yields its name. Raises: Refused.
+
+    is_followed: wait until it is gone, because the kubelet sets the group of a `local` volume only while no
+        other pod has it mounted.
+    """
     api = session.api
     existing_claim = await kube_api.absent_is_none(api.get("PersistentVolumeClaim", claim, namespace))
     if existing_claim is None:
@@ -208,7 +236,7 @@ async def claim_pod(
     manifest = workload_pods.pod(receiver, platform)
     if not with_fs_group:
         del manifest["spec"]["securityContext"]["fsGroup"]
-    async with pods.temporary(api, manifest, START_SECONDS, home_namespace=namespace):
+    async with pods.temporary(api, manifest, START_SECONDS, home_namespace=namespace, awaits_end=is_followed):
         yield name
 
 

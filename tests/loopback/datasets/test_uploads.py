@@ -123,6 +123,11 @@ def test_an_upload_leaves_the_files_of_others_as_they_are(
     os.chown(diary, 1000, 1000)
     assert upload("--folder", "adopted").exit_code == 0
     assert "fsGroup" in node.specs[-1]["securityContext"]
+    # Many drivers format a new disk only for a pod that may write.
+    assert "fsGroup" not in node.specs[0]["securityContext"]
+    assert not any(
+        volume.get("persistentVolumeClaim", {}).get("readOnly") for volume in node.specs[0]["volumes"]
+    )
     give_root(65532, 0o775)  # without the setgid bit, the kubelet would change all files again
     assert upload("--folder", "shared").exit_code == 0
 

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.fakes import controlplane
+from tests.fakes import controlplane, resources
 from tests.fakes.terminal import Terminal
 from tests.loopback.datasets import upload_node
 
@@ -54,3 +54,22 @@ def test_a_volume_with_other_files_needs_the_owners_consent(
 
     assert cluster.hanse(*words, "--image", "python:3", "--change-group").exit_code == 0
     assert (node.claim / "rows.csv").read_text() == "1,2"
+
+
+@pytest.mark.parametrize(
+    ("provisioner", "read_only"), [("topolvm.io", [None]), ("kubernetes.io/no-provisioner", [True, None])]
+)
+def test_only_a_disk_that_is_still_to_be_created_is_not_inspected(
+    control_plane, node, tmp_path: pathlib.Path, provisioner: str, read_only: list
+) -> None:
+    name, cluster = provisioner.partition(".")[0], Terminal(control_plane.kubeconfig)
+    claim = resources.claim(name, upload_node.NAMESPACE)
+    claim["spec"]["storageClassName"] = name
+    storage_class = {"apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": {"name": name}}
+    cluster.put(storage_class | {"provisioner": provisioner}, claim)
+    (tmp_path / "rows.csv").write_text("1,2")
+    words = ("datasets", "upload", str(tmp_path / "rows.csv"), name, "-n", upload_node.NAMESPACE)
+
+    assert cluster.hanse(*words, "--image", "python:3").exit_code == 0
+    sources = [volume.get("persistentVolumeClaim") for pod in node.specs for volume in pod["volumes"]]
+    assert [source.get("readOnly") for source in sources if source] == read_only

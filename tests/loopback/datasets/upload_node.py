@@ -15,7 +15,7 @@ from collections.abc import Iterator
 import pytest
 from aiohttp import WSMsgType, web
 
-from federation.kube import client
+from federation.kube import client, errors
 from tests.fakes import controlplane
 from tests.fakes.resources import claim, namespace
 from tests.fakes.terminal import Terminal
@@ -74,6 +74,9 @@ class Node:
 
     async def _start_pods(self, api: client.Client, resource_version: str) -> None:
         async for change in api.watch("Pod", resource_version, NAMESPACE):
+            if change.type == "MODIFIED" and "deletionTimestamp" in change.object["metadata"]:
+                with contextlib.suppress(errors.NotFound):  # its container has ended
+                    await api.delete("Pod", change.object["metadata"]["name"], NAMESPACE, grace_seconds=0)
             if change.type != "ADDED":
                 continue
             self.specs.append(change.object["spec"])
