@@ -23,7 +23,7 @@ from tests.loopback.hub import node_certificates
 
 NAMESPACE = "uploads"
 _AS_THE_PODS_USER = """
-import hashlib, json, os, pathlib, shutil, stat, time, typing
+import hashlib, json, os, pathlib, shutil, signal, stat, time, typing
 os.setgroups([]), os.setgid(65532), os.setuid(65532)
 """
 

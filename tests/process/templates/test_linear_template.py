@@ -154,7 +154,7 @@ def test_the_others_go_on_without_a_tiny_edge(
     masks = ("--set", "spec.privacy.secureAggregation=Required") if has_masks else ()
 
     (tmp_path / "strict").mkdir()
-    refused = running.simulate(tmp_path / "strict", study, *masks)
+    refused = running.simulate(tmp_path / "strict", study, "--set", "spec.clusters.minimum=3", *masks)
     assert refused.report["state"] == "Failed", refused.diagnostics()
     assert "would be without edge-3, because too few persons" in refused.report["message"]
     assert "set spec.round.minimumFraction" in refused.report["message"]
@@ -191,7 +191,7 @@ def test_an_edge_with_a_rare_class_stays_out_and_masks_include_it(tmp_path: Path
     (tmp_path / "t.csv").write_text("\n".join(["hospital,age,died", *lines]))
     project = hanse.new(tmp_path / "risk", partition=tmp_path / "t.csv", by="hospital")
 
-    _, plain = simulate(tmp_path, project, "--pool")
+    _, plain = simulate(tmp_path, project, "--pool", "--set", 'spec.round.minimumFraction="0"')
     _, masked = simulate(tmp_path, project, "--pool", "--masks")
 
     assert plain["data_use"]["without"] == ["north", "south"]
