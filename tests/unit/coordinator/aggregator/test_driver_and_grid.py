@@ -146,6 +146,17 @@ def test_nodes_have_the_names_of_their_clusters(driving: fakes.Driving) -> None:
     assert {node.name for node in nodes} == {A, B}
 
 
+def test_a_cluster_that_joins_after_the_first_round_is_named(driving: fakes.Driving) -> None:
+    driving.progress.rules = events.RoundRules(needs_members=True)
+    driving.join(A)
+    driving.grid.get_node_ids()
+    driving.grid.send_and_receive([ask(A), ask(A)])
+    driving.join(A, B)
+    assert driving.grid.get_node_ids() == sorted(NODES)
+    notes = driving.grid._history.notes.describe(was_restarted=False)
+    assert notes == [f"The first round was without {B}, which joined later."]
+
+
 def test_a_node_that_is_not_there_is_an_error_reply(driving: fakes.Driving) -> None:
     """Its message is answered at once, with Flower's code for a gone node."""
     driving.join(A)
