@@ -1,5 +1,6 @@
 """Clients keep getting a run's first name after a restart, and the time of each round stays the app's."""
 
+import time
 import types
 
 import pytest
@@ -52,3 +53,15 @@ def test_a_text_of_the_source_is_never_replaced() -> None:
     facts: dict = {}
     send(facts, "year-2024")
     assert send(facts, "year-2025", known=("year-2024", "year-2025")) == ["year-2025"]
+
+
+def test_a_name_that_has_not_changed_gets_no_note() -> None:
+    facts: dict = {}
+    assert send(facts, FIRST) == send(facts, FIRST) == [FIRST]
+    assert restart_notes.RestartNotes(types.SimpleNamespace(facts=facts)).describe(was_restarted=False) == []
+
+
+def test_a_long_text_and_a_time_as_a_number_are_no_names() -> None:
+    facts: dict = {}
+    send(facts, f"{FIRST} {'x' * 300}", time.time())
+    assert facts == {}

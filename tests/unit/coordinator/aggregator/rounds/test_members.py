@@ -156,3 +156,21 @@ def test_the_first_round_waits_for_every_cluster_that_needs_no_quota(reason: str
     machine.handle(events.RosterChanged(entries, 0), events.NodeConnected(1, 0), events.NodeConnected(2, 0))
     starts = (now for now in range(500) if instructions.StartApp() in machine.handle(events.TimePassed(now)))
     assert next(starts, None) == starts_at
+
+
+def test_an_error_in_a_step_of_secure_aggregation_is_left_to_its_round() -> None:
+    step = push("1", *ALL, kind=events.Kind.QUERY, sender=events.Sender.MASKS)
+    assert read_end(start().handle(step, reply("a", 1), reply("b", 2), reply("c", 3, ERROR))) == "closed"
+
+
+def test_an_update_that_a_gate_stops_is_missing_even_if_it_is_the_only_one() -> None:
+    single = push("1", ("c", 3), checked=False, sender=events.Sender.OWN_LOOP)
+    output = start().handle(single, reply("c", 3, events.Errored(release.STOPPED_CODE, "no budget")))
+    assert read_end(output) == "QuorumLost"
+
+
+def test_a_refused_update_gets_the_remedy_of_its_check() -> None:
+    refused = reply("c", 3, events.Refused(reason="NotFinite", message="it has NaN"))
+    output = start().handle(push("1", *ALL), reply("a", 1), reply("b", 2), refused)
+    (failure,) = only(output, instructions.FailTraining)
+    assert "learning rate" in failure.remedy and "minimumFraction" not in failure.remedy
