@@ -55,6 +55,10 @@ class _Record(pydantic.BaseModel):
     reported: dict[str, str] = {}
     """By part, the last such message that was reported as discarded."""
     losses: list[state_losses.Loss] = []
+    cluster: str = ""
+    """Its name, if one of the next two fields is set."""
+    reset_variables: list[str] = []
+    has_evaluated_with_state: bool = False
     attempts: dict[str, str] = {}
     """By message, its id on the wire."""
     given_up: dict[str, tuple[int, str]] = {}
@@ -80,6 +84,13 @@ class ClientLedger:
 
     def losses(self) -> list[state_losses.Loss]:
         return sorted(loss for record in self._records.values() for loss in record.losses)
+
+    def list_reset_variables(self) -> dict[str, list[str]]:
+        records = self._records.values()
+        return {record.cluster: record.reset_variables for record in records if record.reset_variables}
+
+    def list_evaluated_with_state(self) -> list[str]:
+        return sorted(record.cluster for record in self._records.values() if record.has_evaluated_with_state)
 
     # -- attempts --------------------------------------------------------------------------------
 
@@ -124,6 +135,25 @@ class ClientLedger:
         if loss not in record.losses and len(record.losses) < REMEMBERED:
             record.losses = [*record.losses, loss]
             self._save(node)
+
+    def note_reset_variables(self, node: int, cluster: str, names: Iterable[str]) -> bool:
+        """Return whether one of the names is new."""
+        record = self._record(node)
+        merged = sorted({*record.reset_variables, *filter(state_marks.is_variable_name, names)})
+        if merged[: state_marks.MOST_VARIABLES] == record.reset_variables:
+            return False
+        record.cluster, record.reset_variables = cluster, merged[: state_marks.MOST_VARIABLES]
+        self._save(node)
+        return True
+
+    def note_evaluation_with_state(self, node: int, cluster: str) -> bool:
+        """Return whether it is the node's first evaluation that began with something in context.state."""
+        record = self._record(node)
+        if record.has_evaluated_with_state:
+            return False
+        record.cluster, record.has_evaluated_with_state = cluster, True
+        self._save(node)
+        return True
 
     def note_marks(
         self, node: int, answered: str, marks: Iterable[pb.StateMark]

@@ -142,6 +142,8 @@ class Collector:
         self._size_warning = ("", "")
         self.unchecked: tuple[str, ...] = ()
         self.state_losses: Sequence[state_losses.Loss] = ()
+        self.reset_variables: Mapping[str, Sequence[str]] = {}
+        self.evaluated_with_state: Sequence[str] = ()
         self._round_started_at = 0.0
         self._metrics = metrics_log.MetricsLog()
         self._unevaluated_round: int | None = None

@@ -22,6 +22,7 @@ SCRIPT = "variables or files"
 """The part of a script's state that its client has reported as lost."""
 
 _NAMED_GROUPS = 5
+_ACCEPT = "To accept that, set spec.client.onStateLoss to Continue."
 
 
 class Kind(enum.StrEnum):
@@ -73,10 +74,17 @@ def list_fatal_kinds(spec: training.FederatedTrainingSpec, *, stops_by_default: 
 def describe_failure(losses: Iterable[Loss], fatal_kinds: frozenset[Kind]) -> str:
     """Return why a training must not go on; empty if it may. Repeated work and generators are no loss."""
     fatal = [loss for loss in losses if loss.kind in fatal_kinds and loss.part in (state_marks.STATE, SCRIPT)]
-    step = "To accept that, set spec.client.onStateLoss to Continue."
+    step = _ACCEPT
     if any(loss.part == SCRIPT for loss in fatal):
         step = f"The client's log at its edge names them. {step}"
     return f"{describe(fatal)} {step}" if fatal else ""
+
+
+def describe_damage(cluster: str) -> str:
+    return (
+        f"The client at {cluster} cannot read the ClientApp's saved state, and its log has the cause. "
+        f"Without that state, the model may differ from an unbroken run's. {_ACCEPT}"
+    )
 
 
 _WHAT = {

@@ -113,7 +113,6 @@ def _run(
         return error.exit_status
     if client.is_script:
         atexit.register(client.finish)  # the agent's SIGTERM often comes before the aggregator's goodbye
-    atexit.register(client.save_again)  # this runs first
     idle_devices = gpu_check.describe_idle_devices(os.environ.get(interface.DEVICES_VARIABLE, ""))
     collector = garbage.Collector()
     exchange.start()
@@ -125,7 +124,6 @@ def _run(
             idle_devices = ""
         collector.on_message(flower_messages.array_bytes(message))
         client.take(message)
-        process.save_first = client.save_again if client.is_unsaved else None
         del message  # frees its arrays before those of the next message arrive
         collector.collect_if_due()
     process.acknowledge()
@@ -158,6 +156,8 @@ class Client:
         context = host.make_context(run_id, node_id, config.node_config, loaded.run_config, loaded.state)
         if config.stops_when_idle:
             exchange.declare_stoppable()
+        self._exchange, self._is_ending_unsaved = exchange, False
+        self._reset_variables = loaded.list_reset_variables()
         app = _adapt(loaded.app, config)
         if loaded.script_variables is not None:
             app = restarts.keep_state(app, loaded, exchange, config.data_revision)
@@ -191,23 +191,26 @@ class Client:
             data_revision=config.data_revision,
             sync_files=loaded.sync_files,
             error_substitute=config.error_substitute,
+            report_storage=exchange.report_storage,
+            has_ended=exchange.has_ended,
         )
         training = f"{config.training_namespace}/{config.training_name}"
         log.info("client app loaded", training=training, node_id=node_id)
         failpoints.reach("client.app-loaded")
 
     def take(self, message: Message) -> None:
-        """Answer a message. Raises: as `MessageHandler.take`."""
+        """Answer a message. Raises: OSError."""
+        if self._is_ending_unsaved:
+            return
         self._loaded.copy.mark_used()
-        self._handler.take(message)
+        if self._reset_variables:  # each time, because a restarted aggregator has forgotten it
+            self._exchange.report_reset_variables(self._reset_variables)
+        try:
+            self._handler.take(message)
+        except saved_state.NoRoomError:
+            self._is_ending_unsaved = True  # the next client starts from the last commit
+            return
         self._results.save(self._worker.state)
-
-    @property
-    def is_unsaved(self) -> bool:
-        return self._handler.is_unsaved
-
-    def save_again(self) -> None:
-        self._handler.save_again()
 
     @property
     def is_script(self) -> bool:

@@ -51,7 +51,7 @@ class AppCopy:
             if _is_code(path):  # an app may empty its other files
                 raise saved_state.StateLostError(
                     f"{path} is damaged, as after a power failure, and so may be the state in the app's "
-                    "other files; check that disk, then start a new training"
+                    f"other files; check that disk, then {client_config.ACCEPT_LOSS}"
                 )
 
     def discard_after_failed_load(self) -> bool:
@@ -62,8 +62,7 @@ class AppCopy:
         return True
 
     def discard(self) -> None:
-        """Remove an unused copy, and all that was saved about it."""
-        assert self.is_unused
+        """Remove the copy, and all that was saved about it."""
         for name in ("app", SCRIPT_DIRECTORY, "generators", "kept"):
             processes.remove_tree(self._config.state_directory / name)
         self._is_new = True

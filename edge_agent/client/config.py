@@ -36,14 +36,15 @@ DEVICE_FAILED = 77
 DEVICE_FAILURE = "a GPU error of an earlier message lasts until the process ends."
 
 REHEARSED = 80
-"""The exit status of a script that restarts on purpose before its first message; see `scripts.rehearsal`."""
+"""The exit status of a client that restarts on purpose before its first message; see `scripts.rehearsal`."""
 
 STATE_NOT_SAVED, STATE_DAMAGED = 78, 79
+ACCEPT_LOSS = "set spec.client.onStateLoss to Continue and retry, or start a new training"
 STATE_LOSSES = {
-    STATE_NOT_SAVED: "The app's state was lost, because the edge's disk was full or failing when its client "
-    "stopped. Make room there or repair the disk, then start a new training.",
+    STATE_NOT_SAVED: "The app's state was lost, because it could not be saved before its client stopped. To "
+    f"go on, {ACCEPT_LOSS}.",
     STATE_DAMAGED: "The app's saved state is damaged, and the client's log shows which file. The owner must "
-    "check that disk, then start a new training.",
+    f"check that disk. Then {ACCEPT_LOSS}.",
 }
 """What these exit statuses mean. Only a pod has a termination message, which says more."""
 
@@ -128,6 +129,8 @@ class ClientConfig(pydantic.BaseModel):
     """Whether the agent stops this client when it is idle. The client then says whether that is safe."""
     rehearses: bool = False
     """Whether a script may exit with REHEARSED. A client of 0.12 rehearses only with this field."""
+    discards_damaged_state: bool = False
+    """Whether the client begins again with an empty state if it cannot read its saved one."""
     promises_privacy: bool = False
     """Whether the training has spec.privacy.differentialPrivacy."""
     is_simulated: bool = False

@@ -7,6 +7,7 @@ and which saved reply is sent instead. `saved_state` saves replies, and `link` s
 from __future__ import annotations
 
 import contextlib
+import threading
 import time
 from collections.abc import Callable, Iterable
 
@@ -20,6 +21,8 @@ from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
 
 log = logs.get_logger(__name__)
+
+SAVE_RETRY_SECONDS = 2.0
 
 REMEMBERED_WITHDRAWN = 1000
 """How many withdrawn messages are remembered. The oldest are forgotten, as they may never arrive."""
@@ -73,6 +76,8 @@ class MessageHandler:
         data_revision: int = 0,
         sync_files: Callable[[], bool] = lambda: False,
         error_substitute: str = "",
+        report_storage: Callable[[bool], None] = lambda _: None,
+        has_ended: threading.Event | None = None,
     ) -> None:
         """Send the replies that an earlier process has saved.
 
@@ -85,7 +90,10 @@ class MessageHandler:
         data_revision: of the data that this process has opened.
         sync_files: see `SavedState.save_answer`.
         error_substitute: see `ClientConfig.error_substitute`.
+        report_storage: is told whether a reply waits for room on the disk.
+        has_ended: ends that wait.
         """
+        self._report_storage, self._has_ended = report_storage, has_ended or threading.Event()
         self._data_revision, self._sync_files = data_revision, sync_files
         self._encoding, self._generators = encoding, generators
         self._app, self._saved_state, self._send, self._send_log = app, saved, send, send_log
@@ -97,7 +105,7 @@ class MessageHandler:
     def take(self, message: Message) -> None:
         """Answer a message. If an earlier process has answered it, the app is not called again.
 
-        Raises: OSError if the app's state can neither be saved nor be marked as lost.
+        Raises: as `SavedState.save_answer`.
         """
         message_id = message.metadata.message_id
         if self._saved_state is not None:
@@ -141,25 +149,33 @@ class MessageHandler:
             reply.header.state_marks.append(attempt.mark)
         if self._saved_state is None:
             self._send(reply)
-        else:
-            self._saved_state.save_answer(
-                message_id,
-                self._app.state,
-                reply,
-                lambda: self._send(reply),
-                took_seconds=took_seconds,
-                has_noise=self._adds_noise(),
-                sync_files=self._sync_files,
-            )
+            return
+        is_waiting = False
 
-    @property
-    def is_unsaved(self) -> bool:
-        """Whether the end of this process would lose the app's state."""
-        return self._saved_state is not None and self._saved_state.is_unsaved
-
-    def save_again(self) -> None:
-        """Try once more to save what a full disk has refused, because the process is about to end."""
-        if self._saved_state is not None and self._saved_state.is_unsaved:
+        def wait_for_room() -> bool:
+            nonlocal is_waiting
+            if not is_waiting:
+                log.error("reply waits until the app's state can be saved", message_id=message_id)
+                self._report_storage(True)
+            is_waiting = True
+            if self._has_ended.wait(SAVE_RETRY_SECONDS):
+                return False
             if self._generators is not None:
                 self._generators.save_again()
-            self._saved_state.save_again(self._sync_files)
+            return True
+
+        def send() -> None:
+            if is_waiting:
+                self._report_storage(False)
+            self._send(reply)
+
+        self._saved_state.save_answer(
+            message_id,
+            self._app.state,
+            reply,
+            send,
+            took_seconds=took_seconds,
+            has_noise=self._adds_noise(),
+            sync_files=self._sync_files,
+            wait_for_room=wait_for_room,
+        )

@@ -27,7 +27,7 @@ class UnusableState(errors.ShareableError):
 def is_declared(config: client_config.ClientConfig) -> bool:
     if config.app_bundle is not None:
         return bundle.has_personal_state(bundle.read_file(config.app_bundle, config.app_digest))
-    return config.app_directory is not None and app_config.load(config.app_directory).has_personal_state
+    return config.app_directory is not None and bool(app_config.load(config.app_directory).has_personal_state)
 
 
 def evaluate(

@@ -86,7 +86,7 @@ class Results:
             if written_after_ns is None or version.modified_ns <= written_after_ns
         }
         self._state: dict[str, tuple[bytes, ...]] = {}
-        self._has_warned = False
+        self._has_warned = self._has_logged_arrays = False
         self._is_disposable = place is None
 
     def save(self, state: RecordDict) -> None:
@@ -106,6 +106,11 @@ class Results:
             log.warning("results not kept", path=str(self._place or self._files_place), error=str(error))
         if self._place is None and not self._has_warned:
             self._warn(state)
+        if not self._has_logged_arrays and (names := [name for name in state.array_records if state[name]]):
+            self._has_logged_arrays = True
+            log.info(
+                "the app keeps arrays in context.state", reason=LogReason.STATE_HAS_ARRAYS, name=names[0]
+            )
 
     def _warn(self, state: RecordDict) -> None:
         """Log that the app leaves results, which are removed."""

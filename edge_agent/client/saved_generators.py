@@ -148,7 +148,7 @@ class SavedGenerators:
         attempt.mark = self._mark(before)
 
     def save_again(self) -> None:
-        """Write the file if that has failed, because the process is about to end."""
+        """Write the file if that has failed."""
         if not self._is_written:
             self._write()
 

@@ -30,9 +30,12 @@ commit that was not synced, so the last synced one is kept until a later one is 
 The files in the app's directory are state too. If the answer changed them, they are synced first, and the
 reply is sent only after a synced commit, so that a power failure does not make the app change them twice.
 
-If a commit cannot be written (a full disk), the client continues without saving. If the state had changed,
-or the app's files could not be synced, the old state is marked as lost. A client that stops tries once more
-to save. Otherwise the next one reports the loss, because continuing from the old state would be wrong.
+If a commit cannot be written (a full disk) and the state has not changed, the reply is sent anyway. If the
+state has changed, or the app's files could not be synced, the last commit stays and the reply waits until it
+can be saved. A client that ends meanwhile gets the message again.
+
+Only a state that cannot be encoded is marked as lost, and the client continues without saving. The next one
+reports the loss, because continuing from the old state would be wrong.
 
 Unreadable files (damaged, changed, or encrypted with another key) are ignored if that costs only work: an
 incomplete write, a commit that did not change the state, or a reply made since the last change of the state.
@@ -54,7 +57,7 @@ import math
 import pathlib
 import threading
 from collections.abc import Callable
-from typing import Final, cast
+from typing import Final, TypeVar, cast
 
 import pydantic
 from flwr.app import Array, RecordDict
@@ -78,10 +81,15 @@ WORTH_SAVING_SECONDS: Final = 0.5
 would make a round of a small model 10% slower.
 """
 
+_Result = TypeVar("_Result")
+
 _COMMIT, _STATE, _REPLY = "commit", "state", "reply"
 _LOST: Final = "lost"
 UNUSED, USED, SCRIPT_FILES = _NOTES = "unused", "used", "script-files"
 """Files of other modules. They are here because older versions remove them when they open the state."""
+
+SCRIPT_DIGESTS: Final = "hanse.dev/script-digests"
+"""A record that only describes how a script has started. A client with nothing else has kept nothing."""
 
 _UNREADABLE = (FileNotFoundError, ValueError, encrypted_files.NotReadable, codec.WireError)
 """The file is not what this module wrote. Other errors of a disk may be over at the next start."""
@@ -95,6 +103,10 @@ class StateLostError(Exception):
 
 class StateNotSavedError(StateLostError):
     exit_status = client_config.STATE_NOT_SAVED
+
+
+class NoRoomError(OSError):
+    """The client must end before it could save an answer. The last commit is still valid."""
 
 
 class _Commit(pydantic.BaseModel):
@@ -163,6 +175,7 @@ class SavedState:
         self._removing = threading.Lock()  # acquire it before `_lock`
         # The numbers of the last answer, the last commit, the last synced commit, and the state.
         self._last = self._number = self._durable = self._state = 0
+        self._last_unsaved = 0
         self._state_fingerprint: bytes | None = _compute_fingerprint(
             flower_messages.content_to_wire(RecordDict())
         )
@@ -170,8 +183,6 @@ class SavedState:
         self._before_failure: tuple[str, int] | None = None
         self._unconfirmed: dict[str, _SavedReply] = {}
         self._answered_earlier: set[str] = set()
-        self._unsaved_state: codec.OutgoingMessage | None = None
-        """The state after the last answer, while it is not on the disk."""
         self._has_work, self._closing = threading.Event(), threading.Event()
         self._thread = threading.Thread(target=self._run_in_background, name="keeper", daemon=True)
 
@@ -225,7 +236,7 @@ class SavedState:
         if not number and _LOST in names:
             raise StateNotSavedError(
                 f"the state of the client's app could not be kept in {self._directory}, and the client "
-                "has ended since; make room there or repair the disk, then start a new training"
+                f"has ended since; {client_config.ACCEPT_LOSS}"
             )
         # A state that is newer than the newest commit was incomplete when the client ended.
         commits, states = _list_numbers(names, _COMMIT), _list_numbers(names, _STATE)
@@ -276,7 +287,7 @@ class SavedState:
     def _describe_damage(self, detail: str) -> StateLostError:
         return StateLostError(
             f"the saved state of the client's app in {self._directory} is damaged ({detail}); check that "
-            "disk, then start a new training"
+            f"disk, then {client_config.ACCEPT_LOSS}"
         )
 
     def _read_state(self, number: int) -> RecordDict:
@@ -336,18 +347,20 @@ class SavedState:
         *,
         has_noise: bool = False,
         sync_files: Callable[[], bool] = lambda: False,
+        wait_for_room: Callable[[], bool] = lambda: False,
     ) -> None:
         """Save the reply to a message and the app's state after it. `send` is called as soon as the reply may
         be sent.
 
-        took_seconds: how long the app took.
-        has_noise: the reply is durable before it is sent, as with a changed state. Otherwise a restarted
-            client would answer again with other noise, and the average of both would have less.
-        sync_files: syncs the app's files, and returns whether the answer has changed them.
+        Args:
+            took_seconds: How long the app took.
+            has_noise: The reply is durable before it is sent, as with a changed state. Otherwise a restarted
+                client would answer again with other noise, and the average of both would have less.
+            sync_files: Syncs the app's files, and returns whether the answer has changed them.
+            wait_for_room: Is called after each failed write. It returns whether to try again.
 
-        Raises: OSError if the old state cannot even be marked as lost.
+        Raises: NoRoomError; OSError if a state that cannot be encoded cannot be marked as lost either.
         """
-        changed, sent, encoded, self._unsaved_state = True, False, None, None
         is_new = not self.continues(message_id)
         self._answered = message_id
         self._last = number = self._last + 1
@@ -355,56 +368,64 @@ class SavedState:
             self._unconfirmed[message_id] = saved = _SavedReply(number, unwritten=reply)
         try:
             encoded = flower_messages.content_to_wire(state)
-            fingerprint = _compute_fingerprint(encoded)
-            # After a restart of the training the state is written even if it is equal to that of the old
-            # history, so that a restarted client does not take it for the old one.
-            has_new_state = fingerprint != self._state_fingerprint or (is_new and len(state) > 0)
-            has_new_state |= self._is_another_attempt(message_id)  # it did not start from the saved state
-            self._note_answer(message_id, reply, is_new=is_new, is_changed=has_new_state)
-            has_new_files = sync_files()
-            changed = has_new_state or has_noise
-            is_durable = changed or has_new_files
-            if changed:
+        except flower_messages.MessageNotRepresentable as error:
+            self._mark_as_lost(error)
+            send()
+            return
+        fingerprint = _compute_fingerprint(encoded)
+        # After a restart of the training the state is written even if it is equal to that of the old
+        # history, so that a restarted client does not take it for the old one.
+        has_new_state = fingerprint != self._state_fingerprint or (is_new and len(state) > 0)
+        has_new_state |= self._is_another_attempt(message_id)  # it did not start from the saved state
+        has_kept_nothing = set(state) == {SCRIPT_DIGESTS} and (is_new or not self._changed_by)
+        self._note_answer(message_id, reply, is_new=is_new, is_changed=has_new_state and not has_kept_nothing)
+
+        has_new_files = self._repeat(number, sync_files, wait_for_room)
+        if has_new_state or has_noise:
+
+            def save() -> None:
+                saved.unwritten = reply
                 self._files.write_message(name_of(_STATE, number), encoded, durable=True)
                 failpoints.reach("client.state-written")
-            elif not is_durable:
+                self._commit_reply(saved, number, fingerprint, durable=True)
+
+            self._repeat(number, save, wait_for_room)
+            send()
+        else:
+            if not has_new_files:
                 send()
-                sent = True
                 if took_seconds < WORTH_SAVING_SECONDS:
                     return
-            self._write_reply(saved, durable=is_durable)
-            failpoints.reach("client.reply-written")
-            self._commit(number, number if changed else self._state, fingerprint, durable=is_durable)
-        except (OSError, flower_messages.MessageNotRepresentable) as error:
-            saved.unwritten = reply  # it is written with a later state, if it is still unconfirmed then
-            self._handle_failed_save(message_id, number, error, changed)
-            self._unsaved_state = encoded if self._state_fingerprint is None else None
-            if not sent:
+            try:
+                self._commit_reply(saved, self._state, fingerprint, durable=has_new_files)
+            except OSError as error:
+                saved.unwritten = reply  # it is written with a later state, if it is still unconfirmed then
+                self._remove_unfinished(number, error)
+            if has_new_files:
                 send()
-            return
-        if not sent:
-            send()
         if not self._has_thread:
             self._prune()
         self._has_work.set()
 
-    @property
-    def is_unsaved(self) -> bool:
-        """Whether `save_again` has something to save."""
-        return self._unsaved_state is not None
+    def _repeat(
+        self, number: int, write: Callable[[], _Result], wait_for_room: Callable[[], bool]
+    ) -> _Result:
+        """Try a step of the answer with this number until it succeeds. Raises: NoRoomError."""
+        while True:
+            try:
+                return write()
+            except OSError as error:
+                self._remove_unfinished(number, error)
+                self._prune()  # confirmed replies may take the room
+                if not wait_for_room():
+                    raise NoRoomError(error.errno, error.strerror) from error
 
-    def save_again(self, sync_files: Callable[[], object]) -> None:
-        """Try once more to save the last answer, because the process is about to end."""
-        encoded, self._unsaved_state, number = self._unsaved_state, None, self._last + 1
-        if encoded is None:
-            return
-        self._last = number
-        try:
-            sync_files()
-            self._files.write_message(name_of(_STATE, number), encoded, durable=True)
-            self._commit(number, number, _compute_fingerprint(encoded), durable=True)
-        except OSError as error:
-            self._handle_failed_save(self._answered, number, error, changed=True)
+    def _commit_reply(
+        self, saved: _SavedReply, state_number: int, fingerprint: bytes, *, durable: bool
+    ) -> None:
+        self._write_reply(saved, durable=durable)
+        failpoints.reach("client.reply-written")
+        self._commit(saved.number, state_number, fingerprint, durable=durable)
 
     def _commit(self, number: int, state_number: int, fingerprint: bytes, *, durable: bool) -> None:
         """Make the written state and replies valid. Raises: OSError."""
@@ -494,17 +515,22 @@ class SavedState:
         if durable:
             self._files.sync()  # the directory; the files are already synced
 
-    def _handle_failed_save(self, message_id: str, number: int, error: Exception, changed: bool) -> None:
-        """Continue without saving. If the state on disk is no longer the app's state, mark it as lost."""
-        log.warning("reply not kept", message_id=message_id, detail=str(error))
-        self._files.remove(
-            *(name_of(kind, number) for kind in (_COMMIT, numbered_files.FRESH, _REPLY, _STATE))
-        )
-        if not changed or self._state_fingerprint is None:
+    def _remove_unfinished(self, number: int, error: OSError) -> None:
+        """Remove what a failed write has left, so that the last commit counts."""
+        if number != self._last_unsaved:
+            log.warning("reply not kept", message_id=self._answered, detail=str(error))
+        self._last_unsaved = number
+        self._files.remove(name_of(_COMMIT, number), name_of(numbered_files.FRESH, number))
+        with contextlib.suppress(OSError):  # a power failure must not bring the commit back without its files
+            self._files.sync()
+        self._files.remove(name_of(_REPLY, number), name_of(_STATE, number))
+
+    def _mark_as_lost(self, error: Exception) -> None:
+        """Continue without saving, although the state on disk is no longer the app's state."""
+        if self._state_fingerprint is None:
             return
         log.error("state of the client app not kept", path=str(self._directory), detail=str(error))
         self._prune()  # otherwise an older commit that was not removed yet would become valid again
-        # Rename the newest commit: on a full disk a rename usually works, but creating a file may not.
         self._files.replace(_LOST, by=name_of(_COMMIT, self._number))
         with self._lock:
             self._durable, self._state_fingerprint = 0, None

@@ -37,8 +37,6 @@ class Shutdown:
         self._working, self._over = threading.Event(), threading.Event()
         self._goodbye_seconds, self._has_goodbye = goodbye_seconds, threading.Event()
         self._status = 128 + signal.SIGTERM
-        self.save_first: Callable[[], None] | None = None
-        """Set it while state is unsaved. SIGTERM then runs it before it ends a call of the app."""
 
     def interruptible(self, app: App) -> App:
         """Return the app, wrapped so that SIGTERM ends the process at once only while the app runs.
@@ -48,22 +46,15 @@ class Shutdown:
         """
         handler = signal.signal(signal.SIGTERM, self._leave)
 
-        def save_and_end(*_: object) -> None:
-            assert self.save_first is not None
-            self.save_first()
-            signal.signal(signal.SIGTERM, handler or signal.SIG_DFL)
-            signal.raise_signal(signal.SIGTERM)
-
         def call(message: Message, context: Context) -> object:
             nonlocal handler
-            signal.signal(signal.SIGTERM, save_and_end if self.save_first else handler or signal.SIG_DFL)
+            signal.signal(signal.SIGTERM, handler or signal.SIG_DFL)
             self._working.set()
             try:
                 return app(message, context)
             finally:
                 self._working.clear()
-                if (of_call := signal.signal(signal.SIGTERM, self._leave)) is not save_and_end:
-                    handler = of_call
+                handler = signal.signal(signal.SIGTERM, self._leave)
 
         return call
 

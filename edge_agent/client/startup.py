@@ -27,6 +27,7 @@ from federation.apps import errors as app_errors
 from federation.flower import host, scripts
 from federation.system import durable
 from federation.telemetry import logs
+from federation.wire import state_marks
 
 log = logs.get_logger(__name__)
 
@@ -84,11 +85,17 @@ class LoadedApp:
             with _reporting_disk_faults():
                 self._resume()
         except rehearsal.Restart:
-            raise StartupError(None, "the script restarts", exit_status=client_config.REHEARSED) from None
+            raise StartupError(None, "the client restarts", exit_status=client_config.REHEARSED) from None
 
     def sync_files(self) -> bool:
         """Sync the app's directory, and return whether it has changed. Raises: OSError."""
         return self._directory_sync is not None and self._directory_sync.sync()
+
+    def list_reset_variables(self) -> list[str]:
+        """Return the module variables of a ClientApp that an earlier process had changed."""
+        if self.generators is None or self.script_variables is not None:
+            return []
+        return [name for name in self.generators.unrestored if state_marks.is_variable_name(name)]
 
     def finish_script(self) -> None:
         """Run the code after `start_client`."""
@@ -101,7 +108,7 @@ class LoadedApp:
     def _load(self, output: app_output.Lines | None) -> None:
         config = self._config
         try:
-            with _reporting_disk_faults():
+            with _reporting_disk_faults(), self._discarding_damage():
                 self._prepare_files()
             reference, self.run_config = loading.prepare_app(config)
             if config.processes == 1:
@@ -119,6 +126,18 @@ class LoadedApp:
                 is_transient = self.copy.discard_after_failed_load() or self.state is not None
             reason = reasons.ClusterReason.APP_NOT_LOADABLE
             raise StartupError(reason, description, is_transient=is_transient) from error
+
+    @contextlib.contextmanager
+    def _discarding_damage(self) -> Iterator[None]:
+        """Restart as on a new volume, if the training accepts that. The first reply then shows the loss."""
+        try:
+            yield
+        except saved_state.StateLostError as error:
+            if not self._config.discards_damaged_state:
+                raise
+            log.warning("state of the client app discarded", detail=str(error))
+            self.copy.discard()
+            raise rehearsal.Restart from error
 
     def _prepare_files(self) -> None:
         """Open the state of an earlier process first, because it says which of a script's files count."""

@@ -323,14 +323,18 @@ def unpack(data: bytes, directory: pathlib.Path) -> None:
 
 
 def has_personal_state(packed: bytes) -> bool:
-    """Whether an app sets `personal-state`. One that cannot be read does not, and fails when it is loaded."""
+    return bool(read_personal_state(packed))
+
+
+def read_personal_state(packed: bytes) -> bool | None:
+    """Return an app's `personal-state`. One that cannot be read sets none, and fails when it is loaded."""
     path = pathlib.Path(PROJECT_FILE)
     try:
         return config.read_personal_state(
             config.parse_project(read(packed).get(PROJECT_FILE, b""), path), path
         )
     except errors.AppError:
-        return False
+        return None
 
 
 def read_file(path: pathlib.Path, expected_digest: str) -> bytes:

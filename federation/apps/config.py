@@ -59,8 +59,8 @@ class AppConfig:
     """The path within the app at which an edge's data appear; empty if the app needs none."""
     flower_target: str = ""
     """`flwr-version-target`, the Flower for which the app was written; empty if it does not say."""
-    has_personal_state: bool = False
-    """Whether each edge serves a version with its own state; see `federation.models.personal_state`."""
+    has_personal_state: bool | None = None
+    """Whether each edge serves a version with its own state; None if the app does not say."""
     sends: tuple[str, ...] = ()
     """The records in which the ClientApp may send more than the model and single numbers."""
 
@@ -120,11 +120,11 @@ def read_sends(project: Mapping[str, Any], path: pathlib.Path) -> tuple[str, ...
     return declared_records.parse(value, f"{declared_records.KEY} in {path}")
 
 
-def read_personal_state(project: Mapping[str, Any], path: pathlib.Path) -> bool:
-    """Return `personal-state` of a parsed `pyproject.toml`. Raises: InvalidProject."""
+def read_personal_state(project: Mapping[str, Any], path: pathlib.Path) -> bool | None:
+    """Return `personal-state` of a parsed `pyproject.toml`, if it is set. Raises: InvalidProject."""
     settings = _table(project, path, "tool").get("hanse")
-    value = settings.get(PERSONAL_STATE_KEY, False) if isinstance(settings, dict) else False
-    if not isinstance(value, bool):
+    value = settings.get(PERSONAL_STATE_KEY) if isinstance(settings, dict) else None
+    if not isinstance(value, bool | None):
         raise errors.InvalidProject(f"{PERSONAL_STATE_KEY} in {path} is {value!r}; set it to true or false")
     return value
 

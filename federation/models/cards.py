@@ -79,6 +79,9 @@ class Card(TypedDict, total=False):
     gate_notices: by cluster, what its gate has done in any round, as words of `api.release.Notice`.
     protection: `masks`: the hub could read only sums of updates. `noise_at`: the clusters that added noise
         for a private dataset.
+    reset_variables: by cluster, the module variables of the ClientApp that a restart of its client has reset.
+    evaluated_with_state: the clusters that measured their figures with a `context.state` from earlier
+        messages, which the model does not contain. Both omit clusters whose gate filters.
     Units: examples are those that a cluster reported for its last round.
     table_columns: only in the card that an edge writes for a model of a table, the headers of its own tables.
     lineage: see `model_versions.Lineage`.
@@ -108,6 +111,8 @@ class Card(TypedDict, total=False):
     gate_notices: Mapping[str, Sequence[str]]
     protection: Protection
     state_losses: Sequence[StateLoss]
+    reset_variables: Mapping[str, Sequence[str]]
+    evaluated_with_state: Sequence[str]
     table_columns: Sequence[str]
     lineage: Mapping[str, Any]
 
@@ -128,6 +133,8 @@ def without_history() -> Card:
         gate_notices={},
         protection={},
         state_losses=[],
+        reset_variables={},
+        evaluated_with_state=[],
     )
 
 

@@ -133,13 +133,17 @@ class Record:
 
     @functools.cached_property
     def metrics(self) -> Mapping[str, float]:
-        """Those of the model's round. Names from `phase` are bare, others read `Train.loss`."""
+        """Those of the model's round. Names from `phase` are bare, others read `Train.loss`.
+
+        If the edges have evaluated the model again without their state, those figures count.
+        """
         main = self._main_entry
+        without_state = (self.report.get("sharedModel") or {}).get("metrics") or {}
         return {
             name if entry["phase"] == main["phase"] else f"{entry['phase']}.{name}": float(value)
             for entry in self._entries
             if main and entry["round"] == main["round"]
-            for name, value in entry["values"].items()
+            for name, value in ((entry["phase"] == "Evaluate" and without_state) or entry["values"]).items()
             if value is not None
         }
 
@@ -264,6 +268,14 @@ class Record:
     def gate_notices(self) -> Mapping[str, Sequence[str]]:
         """By cluster: what its gate has done, as words of `api.release.Notice`. Older cards have none."""
         return self.card.get("gate_notices") or {}
+
+    @property
+    def may_depend_on_state(self) -> bool:
+        """Whether the edges' figures may rest on a `context.state` that the model does not contain."""
+        if shared_model := self.report.get("sharedModel"):
+            return bool(shared_model.get("doubt"))
+        is_personal = self.app is not None and bundle.has_personal_state(self.app)
+        return is_personal or bool(self.card.get("evaluated_with_state"))
 
     @functools.cached_property
     def evaluations(self) -> dict[str, round_history.Reply]:

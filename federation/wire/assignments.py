@@ -235,6 +235,14 @@ class Assignment:
             Harmless("It only stops and starts the same client. A rule's limits.idleSeconds bounds it."),
         ),
     ] = 0
+    discards_damaged_state: Annotated[
+        bool,
+        Declaration(
+            fields.check_flag,
+            OnChange.DECIDE_AGAIN,
+            Harmless("It only removes saved state that no client can read."),
+        ),
+    ] = False
 
     @property
     def has_gpu(self) -> bool:

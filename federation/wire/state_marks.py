@@ -7,3 +7,11 @@ from typing import Final
 STATE: Final = "context.state"
 GENERATORS: Final = "random generators"
 PARTS: Final = (STATE, GENERATORS)
+
+MOST_VARIABLES: Final = 20
+"""How many reset variables of a client are named."""
+
+
+def is_variable_name(name: str) -> bool:
+    """Whether a text is a name such as `job.SEEN`, so that it may go into a model's card."""
+    return len(name) <= 200 and all(part.isidentifier() for part in name.split("."))

@@ -17,7 +17,7 @@ from hanse.api.tables import Table
 from hanse.api_server import kube_api
 from hanse.hub import cluster_logs, histories, stored_versions
 from hanse.reports import writing
-from hanse.results import predictions, rankings, run_finder, run_logs, selection
+from hanse.results import personalization, predictions, rankings, run_finder, run_logs, selection
 from hanse.session import errors
 from hanse.session.errors import Refused
 
@@ -121,6 +121,7 @@ class Run:
                 with self._model_directory() as directory, calls.session() as session:
                     for sentence in predictions.list_cautions(self._record, is_named=self._is_named):
                         session.note(sentence)
+                    personalization.check_servable(directory)
                     self._predictors[edge] = pyfunc.Model(directory, predictions.read_state(directory, edge))
                     if not edge and (caution := predictions.describe_missing_state(directory)):
                         session.note(caution)

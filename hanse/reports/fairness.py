@@ -8,21 +8,16 @@ from __future__ import annotations
 
 import dataclasses
 
-from federation.apps import bundle
 from federation.models.runs import Record
 from hanse.reports import model_matrix
 from hanse.reports.model_matrix import EvaluatedModel, Rivals
-from hanse.results import personalization
 
 _UNFAIR = "A cluster that has not trained a model may not have its personal layers."
 
 
 def drop_unfair_figures(run: Record, rivals: Rivals) -> Rivals:
     """Return the rivals of a run. For a personalized app, a figure stays only where its model was trained."""
-    if run.app is None or not rivals.local_models:
-        return rivals
-    evidence = personalization.find_personal_layers(bundle.read(run.app))
-    if not evidence:
+    if not rivals.local_models or not run.may_depend_on_state:
         return rivals
     local_models = {}
     for owner, model in rivals.local_models.items():
@@ -34,7 +29,7 @@ def drop_unfair_figures(run: Record, rivals: Rivals) -> Rivals:
             overall={},
         )
     note = (
-        f"The clients may keep personal layers ({evidence}), so each local-only baseline is compared only "
+        "The clients may keep personal layers in context.state, so each local-only baseline is compared only "
         f"on the rows of its own cluster. {rivals.note}"
     )
     unfair = EvaluatedModel(problem=_UNFAIR)

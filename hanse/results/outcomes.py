@@ -106,6 +106,11 @@ class Outcome:
     for each of the `clusters`, why the state of others is `missing`, and whose state is `empty`.
     """
 
+    sharedModel: dict[str, Any] = field(default_factory=dict)
+    """For another app that keeps arrays in `context.state`: the `metrics` of the stored model from an empty
+    state, the same for each of the `clusters`, and a `doubt` if the training's figures may not apply to it.
+    """
+
     sweep: dict[str, Any] = field(default_factory=dict)
     """In a sweep: its `tag`, this run's `settings`, the `app`'s directory, and a digest of all `inputs`."""
 
@@ -338,6 +343,15 @@ def removed_at_edges(directory: Path) -> list[str]:
         "spec.results of the EdgeDataset"
         for name, edges in edges_by_result.items()
     ]
+
+
+def has_kept_arrays(directory: Path) -> bool:
+    """Whether the app has left arrays in `context.state` at any edge of a simulation."""
+    for log in (directory / LOGS).glob("*.client.log"):
+        with log.open("rb") as lines:
+            if any(log_reasons.select(lines, LogReason.STATE_HAS_ARRAYS)):
+                return True
+    return False
 
 
 def _removed(log: Path) -> str:

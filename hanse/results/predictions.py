@@ -36,6 +36,7 @@ def load(
 
     try:
         stored = stored_models.open_model(where)
+        personalization.check_servable(where, app)
         directory = _app(stored, app, place)
         prepare(directory)
         return server.load(stored, directory, state=read_state(where, edge))
@@ -86,7 +87,8 @@ def read_state(directory: Path, edge: str) -> personal_state.Records | None:
 def describe_missing_state(directory: Path) -> str:
     """Return what a model that is used without an edge's state may lack; empty if nothing."""
     if not personalization.has_own_state(directory):
-        return personalization.warn_of_unserved_state(directory)
+        doubt = personalization.read_doubt(directory)
+        return doubt and f"The training's figures may not apply to this model, because {doubt}."
     return "This is the shared model without any edge's own state, so the edges' figures do not apply to it."
 
 

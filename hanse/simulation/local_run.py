@@ -48,6 +48,10 @@ from hanse.simulation.local import (
 )
 
 _run_numbers = itertools.count(1)
+_NOT_MEASURED = (
+    "its figures were measured with the edges' context.state, and the evaluation without it was interrupted "
+    "(`hanse simulate --resume` repeats it)"
+)
 
 
 @dataclasses.dataclass
@@ -169,15 +173,18 @@ class LocalRun:
                 )
             except SimulationError as error:
                 self.session.note(f"the model is not compared with one without privacy: {error}")
+        if self._may_depend_on_state(outcome):  # until `fit_personal_state` has measured it
+            outcome.sharedModel = {"doubt": _NOT_MEASURED}
         (self.directory / outcomes.REPORT_FILE).write_text(outcome.to_json() + "\n", encoding="utf-8")
         return continuation
 
     async def fit_personal_state(self, outcome: outcomes.Outcome) -> None:
-        """Let the edges fit the state that they would serve, if the app has any. Call it after `record`.
+        """Evaluate the model as it would be served, if the edges' state may matter. Call it after `record`.
 
         The report exists already, and a checkpoint lets `--resume` repeat only this step.
         """
-        if not outcome.succeeded or not personalization.has_own_state(self.directory):
+        is_personal = outcome.succeeded and personalization.has_own_state(self.directory)
+        if not is_personal and not self._may_depend_on_state(outcome):
             return
         from hanse.simulation import personal_models  # other runs do not wait for numpy
 
@@ -193,11 +200,33 @@ class LocalRun:
             return evaluated
 
         self._save_inputs(outcome)
-        self.session.note("each edge now evaluates the stored model, to fit the state that it would serve")
-        outcome.personalState = await personal_models.evaluate(self.plan, outcome, self.directory, simulate)
+        if is_personal:
+            self.session.note(
+                "each edge now evaluates the stored model, to fit the state that it would serve"
+            )
+            outcome.personalState = await personal_models.evaluate(
+                self.plan, outcome, self.directory, simulate
+            )
+        else:
+            self.session.note("each edge now evaluates the stored model without its context.state")
+            outcome.sharedModel = await personal_models.measure_shared(
+                self.plan, outcome, self.directory, simulate
+            )
         durable.replace(self.directory / outcomes.REPORT_FILE, f"{outcome.to_json()}\n".encode())
         if checkpoint := checkpoints.of_run(self.directory):
             checkpoint.remove()
+
+    def _may_depend_on_state(self, outcome: outcomes.Outcome) -> bool:
+        """Whether a model that can be served has figures which edges measured with arrays of their own."""
+        app = self.directory / outcomes.APP_FILE
+        is_evaluated = any(entry["phase"] == "Evaluate" for entry in outcome.metrics)
+        if not (
+            outcome.succeeded and is_evaluated and app.is_file() and outcomes.has_kept_arrays(self.directory)
+        ):
+            return False
+        from federation.serving import predictors  # other runs do not wait for numpy
+
+        return predictors.is_named_in(app.read_bytes()) and not personalization.has_own_state(self.directory)
 
     def _save_inputs(self, outcome: outcomes.Outcome) -> None:
         """Save a checkpoint without any state. If that fails, only an interruption could not be resumed."""

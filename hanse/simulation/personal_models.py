@@ -1,5 +1,7 @@
-"""Ends the simulation of an app with `personal-state` as a ModelService would begin: each edge evaluates the
-stored model from an empty state, and what it has fitted is kept among the results.
+"""Ends a simulation as a ModelService would begin: each edge evaluates the stored model from an empty state.
+
+For an app with `personal-state`, what an edge has fitted is kept among the results. For another app that
+keeps arrays in `context.state`, the evaluation shows whether the training's figures apply to the model.
 
 The evaluation is the training that a hub would start, in a second simulation. Its edges allow serving,
 because the owners' rules for a simulation rarely say anything about it.
@@ -19,7 +21,7 @@ from federation.api.reasons import TrainingPhase
 from federation.api.training import FederatedTraining
 from federation.models import cards, personal_state, round_history
 from federation.system import durable, scratch
-from hanse.results import outcomes
+from hanse.results import outcomes, records, shared_figures
 from hanse.session.errors import SimulationError
 from hanse.simulation.local import scenario
 
@@ -33,7 +35,7 @@ async def evaluate(
     """Store each edge's state among a completed run's results, and return `Outcome.personalState`."""
     card = outcomes.card(results)
     names = [cluster["name"] for cluster in outcome.clusters if cluster["state"] == TrainingPhase.COMPLETED]
-    edges = [edge for edge in plan.edges if edge.name in names and not _is_private(edge, plan)]
+    edges = _list_edges(plan, outcome)
     missing = dict.fromkeys(names, "an edge with a private dataset evaluates no model for serving")
     measured, empty = round_history.Phase(), []
     if edges:
@@ -48,13 +50,53 @@ async def evaluate(
                 missing[edge.name] = causes.get(edge.name) or cause
                 file = place / "run" / outcomes.EDGE_FILES / edge.name / personal_state.FILE
                 if file.is_file():
-                    records = personal_state.read(file, "", "")
-                    _keep(records, personal_state.locate_in_run(results, edge.name), card)
-                    if not personal_state.select_for_predictor(records):
+                    state = personal_state.read(file, "", "")
+                    _keep(state, personal_state.locate_in_run(results, edge.name), card)
+                    if not personal_state.select_for_predictor(state):
                         empty.append(edge.name)
                     del missing[edge.name]
     by_edge = {name: dict(reply.metrics) for name, reply in measured.clusters.items() if name not in missing}
     return {"metrics": dict(measured.metrics), "clusters": by_edge, "missing": missing, "empty": empty}
+
+
+async def measure_shared(
+    plan: scenario.Scenario, outcome: outcomes.Outcome, results: Path, simulate: Simulate
+) -> dict[str, Any]:
+    """Return `Outcome.sharedModel` of a completed run."""
+    edges = _list_edges(plan, outcome)
+    if not edges:
+        return {}
+    failure = (
+        "its figures were measured with the edges' context.state, and an evaluation without it has failed"
+    )
+    with scratch.directory("personal") as place:
+        try:
+            evaluation = await simulate(
+                _plan_evaluation(plan, edges, results, outcomes.card(results)), place / "run"
+            )
+        except SimulationError as error:
+            return {"doubt": f"{failure} ({error})"}
+        measured, has_fitted = _read_evaluation(place / "run"), outcomes.has_kept_arrays(place / "run")
+    replies = {
+        name: reply for name, reply in measured.clusters.items() if reply.outcome == round_history.REPORTED
+    }
+    if missing := [edge.name for edge in edges if edge.name not in replies]:
+        causes = {cluster["name"]: cluster["message"] for cluster in evaluation.clusters}
+        cause = (causes.get(missing[0]) or evaluation.message).partition("\n")[0].removesuffix(".")
+        return {"doubt": f"{failure} ({missing[0]}: {cause})"}
+    if has_fitted:
+        return {"doubt": "its figures were measured with arrays that each evaluation leaves in context.state"}
+    return {
+        "metrics": dict(measured.metrics),
+        "clusters": {name: dict(reply.metrics) for name, reply in replies.items()},
+        "doubt": shared_figures.describe_decline(records.of_directory(results), replies),
+    }
+
+
+def _list_edges(plan: scenario.Scenario, outcome: outcomes.Outcome) -> list[scenario.Edge]:
+    """Return the edges that have taken part, and may evaluate a model for serving."""
+    names = {cluster["name"] for cluster in outcome.clusters if cluster["state"] == TrainingPhase.COMPLETED}
+    return [edge for edge in plan.edges if edge.name in names and not _is_private(edge, plan)]
 
 
 def _is_private(edge: scenario.Edge, plan: scenario.Scenario) -> bool:
@@ -104,7 +146,7 @@ def _read_evaluation(results: Path) -> round_history.Phase:
     return next(filter(None, phases), round_history.Phase())
 
 
-def _keep(records: personal_state.Records, target: Path, card: cards.Card) -> None:
-    state = personal_state.State(records, card["sha256"], card["dataset"])
+def _keep(arrays: personal_state.Records, target: Path, card: cards.Card) -> None:
+    state = personal_state.State(arrays, card["sha256"], card["dataset"])
     target.parent.mkdir(exist_ok=True)
     durable.replace(target, personal_state.encode(state))

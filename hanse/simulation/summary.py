@@ -218,6 +218,8 @@ def _lines(
     *,
     is_brief: bool,
 ) -> Iterator[tuple[str, str]]:
+    yield from _describe_shared_model(outcome)
+    with_state = "  (with the edges' state)" if outcome.sharedModel else ""
     at_edges = curves(outcome, "Evaluate") if _drawn_phase(outcome) == "ServerEvaluate" else {}
     for label, phase, shown in (
         ("last round", _drawn_phase(outcome), series),
@@ -234,6 +236,8 @@ def _lines(
             )
             if phase == "Train":
                 values += "  (in training)"
+            if phase == "Evaluate":
+                values += with_state
             if outcome.privacy:
                 values += "  (with noise, as the hub sees it)"
             yield "measured" if shown is series and len(remarks) == len(last) else label, values
@@ -245,7 +249,8 @@ def _lines(
         for number, value in series[name][:-1]
         if number == kept_round
     ]:
-        yield "kept model", f"{'  '.join(kept_values)}  (round {kept_round})"
+        remark = with_state if _drawn_phase(outcome) == "Evaluate" else ""
+        yield "kept model", f"{'  '.join(kept_values)}  (round {kept_round}){remark}"
     yield from _describe_personal_state(outcome, list(series))
     if outcome.model and not outcome.privacy and (by_edge := r2_range.describe(_to_record(outcome))):
         yield "r2 by edge", by_edge
@@ -312,8 +317,25 @@ def _shown_results(outcome: outcomes.Outcome) -> str:
     return str(suggestions.shorten(outcome.results))
 
 
+def _describe_shared_model(outcome: outcomes.Outcome) -> Iterator[tuple[str, str]]:
+    """Yield the figures of the stored model alone, if the edges have kept state that it does not contain."""
+    if metrics := outcome.sharedModel.get("metrics"):
+        names = app_metrics.shown(metrics, _deciding(outcome))
+        values = [f"{name} {sentences.number(metrics[name])}" for name in names]
+        yield "result", "  ".join([*values, "(the stored model, without the edges' state)"])
+    if _is_unserved(outcome):
+        doubt = outcome.sharedModel["doubt"]
+        yield "not served", f"Hanse does not serve this model, because {doubt}. {personalization.CHOOSE}."
+
+
+def _is_unserved(outcome: outcomes.Outcome) -> bool:
+    return (
+        bool(outcome.sharedModel.get("doubt")) and personalization.read_choice(Path(outcome.results)) is None
+    )
+
+
 def _describe_personal_state(outcome: outcomes.Outcome, shown: list[str]) -> Iterator[tuple[str, str]]:
-    """Yield what the edges would serve, or a warning if their figures may need state that is not served."""
+    """Yield what the edges would serve with `personal-state`."""
     personal = outcome.personalState
     if personal.get("clusters"):
         metrics = personal["metrics"]
@@ -332,9 +354,6 @@ def _describe_personal_state(outcome: outcomes.Outcome, shown: list[str]) -> Ite
     yield from (
         ("no state", f"{sentences.listed(edges)}: {cause}") for cause, edges in edges_by_cause.items()
     )
-    is_evaluated = outcome.model and curves(outcome, "Evaluate")
-    if is_evaluated and (warning := personalization.warn_of_unserved_state(Path(outcome.results))):
-        yield "warning", warning
 
 
 def _describe_detections(outcome: outcomes.Outcome, *, is_brief: bool) -> Iterator[tuple[str, str]]:
@@ -445,7 +464,7 @@ def _next(
         commands.append(f"{_tool('python')} {report}    # what each edge gains by participating")
     elif outcome.model:
         commands.append(f"{_tool('hanse')} report {run}    # write a report to share")
-    if _can_be_served(Path(outcome.results)):
+    if _can_be_served(Path(outcome.results)) and not _is_unserved(outcome):
         edges = sorted(outcome.personalState.get("clusters", ()))
         option = f" --edge {edges[0]}" if edges else ""
         commands.append(f"{_tool('hanse')} serve {run}{option}    # query the model")

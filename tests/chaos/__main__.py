@@ -28,7 +28,7 @@ def main() -> int:
     if not has_disks:
         _print_progress("no disks are filled: making small ones needs root")
     seeds = range(arguments.seed, arguments.seed + arguments.runs)
-    plans = [faults.draw(seed, disks=has_disks) for seed in seeds]
+    plans = [faults.draw(seed, disks=has_disks, relies_on_members=arguments.members) for seed in seeds]
     if arguments.dry_run:
         for plan in plans:
             _print_progress(f"seed {plan.seed}: {plan}")
@@ -71,6 +71,9 @@ def _arguments() -> argparse.Namespace:
     )
     parser.add_argument(
         "--keep", type=Path, default=DIRECTORY, help="where failed runs stay, keys included (chaos-results)"
+    )
+    parser.add_argument(
+        "--members", action="store_true", help="rely on the rule that every member replies in all seeds"
     )
     parser.add_argument("--keep-all", action="store_true", help="keep also what runs left that did not fail")
     parser.add_argument("--dry-run", action="store_true", help="say what would be done to which run")

@@ -79,13 +79,20 @@ def described(faults: Iterable[str], *, snapshots: bool) -> str:
 
 @dataclasses.dataclass(frozen=True)
 class Plan:
-    """One run. snapshots: make a snapshot after each round; such a short training usually has none."""
+    """One run.
+
+    Attributes:
+        snapshots: Make a snapshot after each round; such a short training usually has none.
+        relies_on_members: Only the default rule, that every member must reply, protects the model. Lost links
+            get a short grace, `clusters.minimum` drops to 1 in round 1, and a failed training is retried.
+    """
 
     seed: int
     shape: Shape
     faults: tuple[Fault, ...] = ()
     grace_seconds: float = GRACE_SECONDS
     snapshots: bool = False
+    relies_on_members: bool = False
 
     def __str__(self) -> str:
         return described(map(str, self.faults), snapshots=self.snapshots)
@@ -93,7 +100,7 @@ class Plan:
     @property
     def edits(self) -> bool:
         """Return whether the manifest is changed."""
-        return any(fault.kind in EDITS for fault in self.faults)
+        return self.relies_on_members or any(fault.kind in EDITS for fault in self.faults)
 
     @property
     def renews(self) -> bool:
@@ -109,18 +116,14 @@ class Plan:
     @property
     def may_end_as(self) -> frozenset[str]:
         """The reasons with which a run may end instead of the reference model."""
-        allowed: set[str] = set()
         if self.may_lose_a_cluster:  # coming back takes as long, and all clusters are needed
-            allowed |= {"QuorumLost", "QuorumNotReached", "DeadlineExceeded"}
-        if self.client_cannot_keep and self.client_dies:
-            # The app's state is on no disk. The client reports that, and does not continue from an older one.
-            allowed |= {"QuorumLost"}
-        return frozenset(allowed)
+            return frozenset({"QuorumLost", "QuorumNotReached", "DeadlineExceeded"})
+        return frozenset()
 
     @property
     def may_lose_a_cluster(self) -> bool:
         """Whether a link that is lost is waited for so shortly that its cluster may be given up."""
-        return self.grace_seconds < GRACE_SECONDS
+        return self.grace_seconds < GRACE_SECONDS and not self.relies_on_members
 
     @property
     def client_cannot_keep(self) -> bool:
@@ -130,15 +133,6 @@ class Plan:
             or (fault.kind == "point" and fault.how and fault.target.startswith("client."))
             for fault in self.faults
         )
-
-    @property
-    def client_dies(self) -> bool:
-        """Whether a client may die: by itself, with its agent, whose child it is here, or by a suspension."""
-        return any(
-            fault.target.partition(".")[0] in ("client", "agent", "coordinator")
-            and (fault.kind == "kill" or (fault.kind == "point" and not fault.how))
-            for fault in self.faults
-        ) or any(fault.kind == "suspend" for fault in self.faults)
 
     @property
     def begins_anew(self) -> bool:
@@ -151,8 +145,13 @@ class Plan:
         )
 
 
-def draw(seed: int, *, disks: bool = True) -> Plan:
-    """Return the plan of a seed. disks: whether small disks can be made here."""
+def draw(seed: int, *, disks: bool = True, relies_on_members: bool = False) -> Plan:
+    """Return the plan of a seed.
+
+    Args:
+        disks: Whether small disks can be made here.
+        relies_on_members: See `Plan`. Every second seed does so anyway.
+    """
     rng = random.Random(seed)
     shape = LARGE if seed % 10 == 0 else rng.choices((SMALL, WIDE), (3, 1))[0]
     number = rng.choices((1, 2, 3), (6, 3, 1))[0]
@@ -177,9 +176,9 @@ def draw(seed: int, *, disks: bool = True) -> Plan:
     faults += _step(random.Random(f"steps {seed}"), shape, faults)
     faults += _twice(random.Random(f"twice {seed}"))
     faults += _gate(random.Random(f"gate {seed}"), shape)
-    return Plan(
-        seed, shape, tuple(faults), SHORT_GRACE_SECONDS if short else GRACE_SECONDS, snapshots=snapshots
-    )
+    relies_on_members |= seed % 2 == 0
+    grace_seconds = SHORT_GRACE_SECONDS if short or relies_on_members else GRACE_SECONDS
+    return Plan(seed, shape, tuple(faults), grace_seconds, snapshots, relies_on_members)
 
 
 SNAPSHOTS_SHARE = 0.3

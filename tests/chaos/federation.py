@@ -35,6 +35,8 @@ START_SECONDS = 60.0
 RESTART_SECONDS = 0.3
 """What kubelet or an init system takes at least."""
 
+MOST_RETRIES = 2
+
 LEAVE_SECONDS = 45.0
 """After the end aggregator and clients go by themselves; a link that was forgotten may take 30 s of it."""
 
@@ -99,7 +101,7 @@ class RunProcesses:
         """Those of the EdgeClusters, by name."""
         self.asked_rounds = 0
         """Those of the manifest that the coordinator knew when the training ended; 0 where it says none."""
-        self.restarts = {"coordinator": 0, "agent": 0}
+        self.restarts = {"coordinator": 0, "agent": 0, "training": 0}
         ports = {"control": CONTROL_PORT, "exchange": EXCHANGE_PORT}
         self.links = {name: proxy.Proxy(hosts.listening, port) for name, port in ports.items()}
         self._final = asyncio.Event()
@@ -254,11 +256,23 @@ class RunProcesses:
                 # An edit may arrive while a status is being written, and only the next one reflects it.
                 is_current = self.status.get("observedGeneration") == resource["metadata"].get("generation")
                 has_ended = training_status.has_ended(read_status(self.status))
+                if is_current and has_ended and self._retry(resource):
+                    continue
                 if is_current and has_ended and not self._final.is_set():
                     self.asked_rounds = (resource["spec"].get("strategy") or {}).get("rounds", 0)
                     self._final.set()
         await child.process.wait()
         await self._start_again("coordinator", "coordinator")
+
+    def _retry(self, resource: dict[str, Any]) -> bool:
+        """Take the step that a failed training advises. Return whether it goes on."""
+        seen = resource["spec"].get("retry", 0)
+        if not self._plan.relies_on_members or not training_status.may_retry(read_status(self.status)):
+            return False
+        if seen == self.restarts["training"] < MOST_RETRIES:
+            self.restarts["training"] += 1
+            self.edit(f"spec.retry={self.restarts['training']}")
+        return self.restarts["training"] > self.status.get("retry", 0)
 
     async def _start_again(self, role: str, name: str) -> None:
         if self._final.is_set():  # a hub of processes would start the training again
@@ -304,6 +318,7 @@ class RunProcesses:
             "link_grace_seconds": self._plan.grace_seconds,
             "model_store": f"file://{self._places.models}",
             "publish_changes": True,
+            "retries_failed_trainings": self._plan.relies_on_members,
         }
         if self._plan.renews:
             config["certificate_lifetimes"] = {

@@ -58,6 +58,8 @@ class Injector:
     async def run(self) -> None:
         """Let each of the other faults happen at its time."""
         async with asyncio.TaskGroup() as group:
+            if self._plan.relies_on_members and not self._plan.begins_anew:
+                group.create_task(self._lower_minimum())
             for fault in self._plan.faults:
                 if fault.kind in ("kill", "stop", "link", "disk", "twice", *faults.EDITS):
                     group.create_task(self._at_its_time(fault))
@@ -72,6 +74,11 @@ class Injector:
         """Unmount small disks when no process uses them any more."""
         for directory in self._disks.values():
             disks.unmount(directory)
+
+    async def _lower_minimum(self) -> None:
+        """Round 1 must begin with all edges, because one that joins later rightly gives another model."""
+        await _until(lambda: _lines(self._places.calls) > 0)
+        self._federation.edit("spec.clusters.minimum=1")
 
     async def _at_its_time(self, fault: faults.Fault) -> None:
         if fault.how == "cut-at-byte":

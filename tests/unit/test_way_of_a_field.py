@@ -37,9 +37,6 @@ OF_THE_AGENT = {
 OF_THE_RUNTIME = {"image", "limits", "requests", "maximum_restarts"}
 """The fields that say how a client is started. The client itself does not read them."""
 
-OF_THE_AGGREGATOR = {"on_state_loss"}
-"""The fields of spec.client on which only the aggregator acts."""
-
 IN_A_MANIFEST = {
     "image": "registry.example/app:2",
     "resources": {"requests": {"cpu": "3"}},
@@ -68,11 +65,7 @@ def assignment_of(client: dict[str, Any]) -> assignments.Assignment:
 
 @pytest.mark.parametrize(
     "name",
-    [
-        field.alias or name
-        for name, field in training.Client.model_fields.items()
-        if name not in OF_THE_AGGREGATOR
-    ],
+    [field.alias or name for name, field in training.Client.model_fields.items()],
 )
 def test_each_field_of_spec_client_changes_the_job(name: str) -> None:
     assert name in IN_A_MANIFEST, "add a value for the new field to IN_A_MANIFEST"

@@ -63,7 +63,7 @@ class Driver:
         self._links = client_links.ClientLinks(journal, loop)
         self.stragglers = stragglers.Stragglers(self._links)
         self._messages = open_messages.OpenMessages(machine, journal, progress, self.mailbox, self.stragglers)
-        self._state_checks = state_checks.StateChecks(self._links, machine, progress, fatal_losses)
+        self.state_checks = state_checks.StateChecks(self._links, machine, progress, fatal_losses)
         self._transfer_events: dict[tuple[int, str, str], events.TransferAdvanced] = {}
         self.revision = 0
         """Rises whenever the machine gets events."""
@@ -74,7 +74,7 @@ class Driver:
     def use_ledger(self, ledger: client_ledger.ClientLedger) -> None:
         """Take what earlier processes knew of the clients. Call it before any client is admitted."""
         self._links.ledger = ledger
-        self._progress.set_state_losses(ledger.losses())
+        self.state_checks.publish()
 
     def handle(self, *new_events: events.Event) -> None:
         """Pass events to the state machine, and carry out its instructions."""
@@ -161,7 +161,7 @@ class Driver:
         if batch.waits:
             self.mailbox.add_waiter(batch.batch_id, replies)
         if batch.is_resent:
-            self._state_checks.note_resent(batch.pushes)
+            self.state_checks.note_resent(batch.pushes)
         self._messages.add_batch(batch)
         was_running, sent_before, now = (
             self.mailbox.early_end is None,
@@ -242,7 +242,7 @@ class Driver:
 
     def on_hello(self, node: int, last_settled: str) -> None:
         """Check a client's hello, before `on_connected`. last_settled: see ClientHello."""
-        self._state_checks.check_hello(node, last_settled, self._messages.is_open)
+        self.state_checks.check_hello(node, last_settled, self._messages.is_open)
 
     def on_connected(self, node: int, session: client_links.Session) -> None:
         """Use a new session. The caller has closed the node's previous one."""
@@ -287,16 +287,22 @@ class Driver:
             self._transfer_events[node, message_id, transfer.direction] = event
 
     def on_reply_header(self, node: int, header: pb.MessageHeader) -> None:
-        self._state_checks.check_reply(node, header)
+        self.state_checks.check_reply(node, header)
         self._end_if_state_is_lost()
 
     def on_lost_work(self, node: int) -> None:
         """Take a script's report of a loss, which comes before the reply that it has affected."""
-        self._state_checks.note_script_loss(node)
+        self.state_checks.note_script_loss(node)
         self._end_if_state_is_lost()
 
+    def on_damaged_state(self, cluster: str) -> None:
+        """Take a client's report that it cannot read its state. A retry asks the client again."""
+        if self.mailbox.early_end is None and self.state_checks.stops_at_loss:
+            message = state_losses.describe_damage(cluster)
+            self.handle(events.StopAsked(reasons.TrainingReason.CLIENT_STATE_LOST, message))
+
     def _end_if_state_is_lost(self) -> None:
-        if self.mailbox.early_end is None and (message := self._state_checks.describe_failure()):
+        if self.mailbox.early_end is None and (message := self.state_checks.describe_failure()):
             self.handle(events.StopAsked(reasons.TrainingReason.CLIENT_STATE_LOST, message))
 
     def on_reply(self, node: int, reply: payloads.ReceivedReply) -> None:

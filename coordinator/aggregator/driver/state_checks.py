@@ -12,6 +12,7 @@ from coordinator.aggregator.driver import (
 from coordinator.aggregator.rounds import machine as rounds
 from federation.telemetry import logs
 from federation.wire import hanse_pb2 as pb
+from federation.wire import state_marks
 
 log = logs.get_logger(__name__)
 
@@ -32,6 +33,21 @@ class StateChecks:
         """The messages that an earlier process has sent to each node, until the node connects."""
         self._nodes_ahead: set[int] = set()
         """The nodes that were reported as ahead of the journal."""
+
+    @property
+    def stops_at_loss(self) -> bool:
+        return state_losses.Kind.LOST in self._fatal_kinds
+
+    def publish(self) -> None:
+        """Give the status and the model's card what the ledger knows."""
+        ledger = self._links.ledger
+        self._progress.set_state_losses(ledger.losses())
+        self._progress.reset_variables = ledger.list_reset_variables()
+        self._progress.evaluated_with_state = ledger.list_evaluated_with_state()
+
+    def note_reset_variables(self, node: int, names: Iterable[str]) -> None:
+        if self._links.ledger.note_reset_variables(node, self._machine.cluster(node), names):
+            self.publish()
 
     def note_resent(self, pushes: Iterable[payloads.Push]) -> None:
         for push in pushes:
@@ -58,6 +74,14 @@ class StateChecks:
             self._report_lost_work(node)
         for part, kind in ledger.note_marks(node, header.reply_to_message_id, header.state_marks):
             self._report_loss(node, part, kind)
+        had_state = any(mark.part == state_marks.STATE and mark.before for mark in header.state_marks)
+        is_evaluation = header.message_type.partition(".")[0] == "evaluate" and not header.HasField("error")
+        if (
+            had_state
+            and is_evaluation
+            and ledger.note_evaluation_with_state(node, self._machine.cluster(node))
+        ):
+            self.publish()
 
     def note_script_loss(self, node: int) -> None:
         """Keep a loss that ends the training, because a restarted client may not report it again."""
@@ -77,4 +101,4 @@ class StateChecks:
         loss = state_losses.Loss(self._machine.round, part, kind, self._machine.cluster(node))
         log.warning("state out of step", cluster=loss.cluster, detail=state_losses.describe([loss]))
         self._links.ledger.note_loss(node, loss)
-        self._progress.set_state_losses(self._links.ledger.losses())
+        self.publish()

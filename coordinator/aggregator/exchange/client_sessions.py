@@ -185,7 +185,9 @@ class Session:
         self._terminating = False
         self.open = True
 
-    async def welcome(self, version: int, run_id: int, *, wants_output: bool = False) -> None:
+    async def welcome(
+        self, version: int, run_id: int, *, wants_output: bool = False, stops_at_loss: bool = False
+    ) -> None:
         self._encoding = self.traffic.reply_encoding()
         welcome = pb.ClientWelcome(
             protocol=version,
@@ -197,6 +199,7 @@ class Session:
             wants_positions=True,
             version=VERSION,
             wants_output=wants_output,
+            stops_at_state_loss=stops_at_loss,
             paces=self._arrivals is not None,
             short_wait_seconds=self._confirmations.short_wait_seconds,
         )

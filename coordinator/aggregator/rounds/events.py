@@ -124,6 +124,15 @@ class LinkLost:
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
+class StorageChanged:
+    """A connected node's reply waits until its client can save the app's state, or no longer does."""
+
+    node: int
+    is_lacking: bool
+    now: float
+
+
+@dataclasses.dataclass(frozen=True, slots=True)
 class NodeRemoved:
     """The node refused, failed, left or was expelled. This is permanent, even if a later roster
     contains it.
@@ -327,6 +336,7 @@ Event = (
     RosterChanged
     | NodeConnected
     | LinkLost
+    | StorageChanged
     | NodeRemoved
     | Resumed
     | BatchPushed

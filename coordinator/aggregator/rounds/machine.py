@@ -163,6 +163,8 @@ class RoundMachine(batches.Batches):
             case events.LinkLost(node):
                 self._set_stopped(self._node(node), False)
                 self._on_link_lost(self._node(node))
+            case events.StorageChanged(node, is_lacking):
+                self._on_storage_changed(self._node(node), is_lacking)
             case events.NodeRemoved(node, reason, message):
                 self._remove(self._node(node), NodeFact.BARRED, reason, message)
             case events.RosterChanged(roster):
@@ -236,7 +238,18 @@ class RoundMachine(batches.Batches):
             if message.batch.extended_until is not None:
                 self._move_deadline(message.batch, deadlines.end_of(message.batch))
 
+    def _on_storage_changed(self, node: records.NodeRecord, is_lacking: bool) -> None:
+        if node.state is not transitions.Node.CONNECTED:
+            return
+        node.full_until = math.inf if is_lacking else min(node.full_until, self._now)
+        state = reasons.ClusterState.TRAINING if node.open else reasons.ClusterState.READY
+        if is_lacking:
+            self._report_cluster(node, state, reasons.ClusterReason.STORAGE_FULL, sentences.CANNOT_SAVE)
+        else:
+            self._report_cluster(node, state)
+
     def _on_node_connected(self, node: records.NodeRecord) -> None:
+        node.full_until = min(node.full_until, self._now)  # a client that still waits says so again
         self._step_node(node, NodeFact.CONNECTED)
         if node.removed:
             self._emit(instructions.CutLink(node.node, *node.removal))
@@ -257,6 +270,7 @@ class RoundMachine(batches.Batches):
             self._emit(instructions.SendMessage(message.message_id, message.node))
 
     def _on_link_lost(self, node: records.NodeRecord) -> None:
+        node.full_until = min(node.full_until, self._now)
         self._step_node(node, NodeFact.LINK_LOST)
         if node.state is not transitions.Node.AWAY:
             return
@@ -468,7 +482,7 @@ class RoundMachine(batches.Batches):
             _, kind, key = heapq.heappop(self._timers)
             if kind is records.Timer.EXPIRY:
                 message = self._messages[str(key)]
-                if message.batch.waits and self._node(message.node).queued_until >= message.batch.opened_at:
+                if message.batch.waits and self._node(message.node).held_until >= message.batch.opened_at:
                     continue  # the batch's deadline ends it
                 self._expire(message, "no reply before the message's time to live was over")
                 self._check_batch(message.batch)

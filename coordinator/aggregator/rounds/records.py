@@ -48,6 +48,7 @@ class NodeRecord:
     is_stopped: bool = False  # its gate stands in for its client
     has_missed_start: bool = False  # a deadline has passed since then, so no further one waits for the start
     queued_until: float = -math.inf  # when its client last waited for quota; infinite while it does
+    full_until: float = -math.inf  # the same for room on its disk
     start_until: float = 0.0  # until when a client that must be started may connect; 0 once it has
     away_until: float = 0.0
     away_seconds: float = 0.0  # the length of its grace period
@@ -57,6 +58,11 @@ class NodeRecord:
     has_taken_part: bool = False  # the app has seen it in its list
     waits_for_quota: bool = False
     has_trained: bool = False  # its app has worked, so an error may pass
+
+    @property
+    def held_until(self) -> float:
+        """When it last waited for quota or for room on its disk. No deadline counts that time."""
+        return max(self.queued_until, self.full_until)
 
     @property
     def name(self) -> str:
@@ -295,8 +301,8 @@ class Ledger:
         return [self._nodes[node] for node in sorted(self._nodes)]
 
     def _skip_quota_waits(self, since: float, nodes: Iterable[int]) -> float:
-        """Return when a time limit begins: at `since`, or when one of the nodes last waited for quota."""
-        return max([since, *(min(self._node(node).queued_until, self._now) for node in nodes)])
+        """Return when a time limit begins: at `since`, or when one of the nodes was last held."""
+        return max([since, *(min(self._node(node).held_until, self._now) for node in nodes)])
 
     def _step_run(self, fact: RunFact) -> None:
         self._run = transitions.step(transitions.RUN, f"training {self.training}", self._run, fact)

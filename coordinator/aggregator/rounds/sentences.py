@@ -13,6 +13,10 @@ APP_FAILED = "its ClientApp failed"
 """Why a cluster with an error reply is missing. The errors follow the sentence, one line for each cause."""
 
 REPLY_STOPPED = "stopped at the gate"
+CANNOT_SAVE = (
+    "its reply waits, because the client's volume is full or failing; ask the edge's owner to free space on "
+    "it. The training then continues automatically"
+)
 ALLOW_DROPOUTS = "set spec.round.minimumFraction to continue without some clusters"
 _WHOLE_SECONDS_FROM = 10
 

@@ -296,6 +296,8 @@ class ModelSaver:
             gate_notices=notices,
             protection={"masks": self._spec.masks_updates, "noise_at": noisy},
             state_losses=[loss.to_card() for loss in self._progress.state_losses],
+            reset_variables=self._progress.reset_variables,
+            evaluated_with_state=self._progress.evaluated_with_state,
         )
 
     def _build_url(self) -> str:

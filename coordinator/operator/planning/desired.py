@@ -338,6 +338,7 @@ def build_assignment(
         maximum_restarts=spec.client.maximum_restarts,
         processes=client.processes,
         idle_seconds=spec.client.stop_after_idle_seconds or 0,
+        discards_damaged_state=spec.client.on_state_loss is training_api.OnStateLoss.CONTINUE,
         generation=training.generation,
         evaluates=training.evaluates,
         packages=app.packages,

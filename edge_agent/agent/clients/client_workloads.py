@@ -440,6 +440,7 @@ def _build_config(
         processes=assignment.processes,
         stops_when_idle=bool(assignment.idle_seconds),
         rehearses=bool(assignment.idle_seconds) and assignment.evaluates is None,
+        discards_damaged_state=assignment.discards_damaged_state,
         only_evaluates=assignment.evaluates is not None,
         is_simulated=allowed.is_simulated,
         run_config=json.loads(assignment.run_config),

@@ -12,6 +12,7 @@ import pathlib
 import secrets
 
 from edge_agent.agent.clients import client_workloads, state_ownership
+from edge_agent.client import config as client_config
 from federation.runtime import processes
 from federation.system import durable
 from federation.wire import assignments
@@ -43,10 +44,12 @@ def provide(paths: client_workloads.AgentPaths, assignment: assignments.Checked,
     key_file = paths.state_key(assignment)
     key = _read_key(key_file)
     if key is None and key_file.exists() and any(directory.glob(_SAVED_STATES)):
-        raise LostKey(
-            f"the app's saved state cannot be read, because its key {key_file} is damaged; check that "
-            "disk, then restore the file or start a new training."
-        )
+        if not assignment.discards_damaged_state:
+            raise LostKey(
+                f"the app's saved state cannot be read, because its key {key_file} is damaged; check that "
+                f"disk and restore the file. Otherwise, {client_config.ACCEPT_LOSS}."
+            )
+        processes.remove_tree(directory / "state")
     return key or secrets.token_bytes(client_workloads.STATE_KEY_BYTES)
 
 

@@ -30,7 +30,7 @@ from typing import Any, Final
 import numpy as np
 from flwr.app import Array, ConfigRecord, Context, Message
 
-from edge_agent.client import module_variables, shutdown
+from edge_agent.client import module_variables, saved_state, shutdown
 from edge_agent.client.scripts import large_values, library_state, losses
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
@@ -39,7 +39,6 @@ from federation.telemetry.log_reasons import LogReason
 log = logs.get_logger(__name__)
 
 RECORD: Final = "hanse.dev/script"
-_DIGESTS_RECORD: Final = "hanse.dev/script-digests"
 _STATE, _REMOVED, _INSIDE = "state", "removed", "<inside>"
 _DATA_REVISION: Final = "data-revision"
 _OPEN_MODULES: Final = ("sklearn.", "torch.optim.lr_scheduler")  # their objects have only plain attributes
@@ -157,7 +156,7 @@ class ScriptState:
 
     def _compare_with_earlier_start(self, context: Context) -> None:
         """Report the variables that this start has created differently, unless they have been restored."""
-        earlier: Any = context.state.pop(_DIGESTS_RECORD, {})
+        earlier: Any = context.state.pop(saved_state.SCRIPT_DIGESTS, {})
         first = dict(earlier) if earlier.get(_DATA_REVISION) == self._data_revision else {}
         for name, at_start in list(self._large.items()):
             if first.setdefault(name, at_start.arrays) != at_start.arrays:
@@ -174,7 +173,9 @@ class ScriptState:
                 self._unrepeatable.add(name)
             elif not has_same_rest:
                 self.differing.add(name.removeprefix("__main__."))
-        context.state[_DIGESTS_RECORD] = ConfigRecord(first | {_DATA_REVISION: self._data_revision})
+        context.state[saved_state.SCRIPT_DIGESTS] = ConfigRecord(
+            first | {_DATA_REVISION: self._data_revision}
+        )
 
     def _add_holders(self, name: str, value: Any) -> None:
         kind = type(value)  # `isinstance` would ask a lazy proxy for its class

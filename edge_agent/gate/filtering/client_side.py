@@ -9,7 +9,7 @@ from collections.abc import Callable
 from google.protobuf import message as protobuf_message
 
 from edge_agent.gate import sessions
-from edge_agent.gate.filtering import inbox, waiting
+from edge_agent.gate.filtering import inbox, state_watch, waiting
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filters import replies
 from federation.system import tasks
@@ -159,6 +159,8 @@ class ClientSide:
                     self._outbox.received(frame.received)
                 elif frame.HasField("readiness"):
                     self._on_readiness(frame)
+                elif frame.log.has_lost_work:
+                    await waiting.run_in_thread(state_watch.note_loss, self._spool)
             while self._queue:  # confirmations must not pile up for a client that does not read them
                 self._drained.clear()
                 await self._drained.wait()

@@ -10,7 +10,7 @@ from typing import NoReturn
 import grpc.aio
 
 from edge_agent.gate import redialing, upstream
-from edge_agent.gate.filtering import inbox, message_files, waiting
+from edge_agent.gate.filtering import inbox, message_files, state_watch, waiting
 from edge_agent.gate.filtering import spool as spools
 from federation.system import tasks
 from federation.system.version import VERSION
@@ -112,6 +112,7 @@ class HubSide:
                         return
 
     async def _accept_welcome(self, welcome: pb.ClientWelcome) -> None:
+        await waiting.run_in_thread(state_watch.on_welcome, self._spool, welcome)
         unconfirmed = self._outbox.waiting
         pace = pacing.agreed(welcome, self._greeted_at, time.monotonic)
         self._outbox.link_up(welcome.receiving, chunk_bytes=welcome.chunk_bytes, pace=pace)

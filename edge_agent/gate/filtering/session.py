@@ -33,6 +33,7 @@ from edge_agent.gate.filtering import (
     hub_side,
     message_files,
     reading,
+    state_watch,
     waiting,
 )
 from edge_agent.gate.filtering import spool as spools
@@ -360,6 +361,8 @@ class Filtering:
         tracker = self._outlet.activity
         kept = request.locate_kept_reply(entry.data_revision, copy)
         try:
+            if not self._is_private:
+                state_watch.check(self._spool)
             if kept is not None and strict_paths.exists(kept):
                 path = kept
             else:
@@ -391,6 +394,9 @@ class Filtering:
         self, request: reading.Request, path: pathlib.Path, kept: pathlib.Path | None
     ) -> tuple[replies.Reply, findings.Findings]:
         message = message_files.read(path)
+        if not self._is_private:
+            state_watch.note_reply(self._spool, message.header)
+            state_watch.check(self._spool)
         unfiltered = reading.read_reply(request, message)
         filtered = chain.apply(self._filters, unfiltered)
         examples = None if self._is_private else request.examples

@@ -59,6 +59,18 @@ class Entry(pydantic.BaseModel, frozen=True):
     is_cleared: bool = False
 
 
+class ClientState(pydantic.BaseModel, frozen=True):
+    """What `state_watch` knows.
+
+    changed_by: the message after which the app's state has last changed.
+    is_needed: the training must not go on without that state.
+    """
+
+    changed_by: str = ""
+    is_needed: bool = False
+    is_lost: bool = False
+
+
 class _Tally(pydantic.BaseModel, frozen=True):
     source: str = ""
     messages: int = 0
@@ -68,6 +80,7 @@ class _Tally(pydantic.BaseModel, frozen=True):
     entries: dict[str, Entry] = {}
     remembered: tuple[str, ...] = ()
     last_closed: str = ""
+    client_state: ClientState = ClientState()
 
 
 class Spool:
@@ -120,6 +133,15 @@ class Spool:
         """The last message that the hub has confirmed or withdrawn. It is not admitted again."""
         return self._tally.last_closed
 
+    @property
+    def client_state(self) -> ClientState:
+        return self._tally.client_state
+
+    def note_client_state(self, **fields: object) -> None:
+        with self._lock:
+            if (changed := self.client_state.model_copy(update=fields)) != self.client_state:
+                self._save(client_state=changed)
+
     def begin(self) -> None:
         with self._lock:
             self._save()
@@ -129,7 +151,7 @@ class Spool:
         with self._lock:
             for path in self.directory.glob("*.partial"):
                 path.unlink()
-            self._save(messages=0)
+            self._save(messages=0, client_state=ClientState())
 
     def message_path(self, entry: Entry) -> pathlib.Path:
         return self.directory / f"{entry.number}.message"

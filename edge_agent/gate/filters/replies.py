@@ -34,6 +34,7 @@ class Cause(enum.StrEnum):
 
     APP_FAILED = "AppFailed"
     CLIENT_FAILED = "ClientFailed"
+    STATE_LOST = "StateLost"
     DEADLINE_EXCEEDED = "DeadlineExceeded"
     REPLY_TOO_LARGE = "ReplyTooLarge"
     REPLY_UNREADABLE = "ReplyUnreadable"

@@ -12,6 +12,8 @@ EXPLANATIONS = {
     "ClientFailed": f"The client's process could not run. {_FAILED}",
     "DeadlineExceeded": "The app took longer than release.replyDeadlineSeconds of your rule allows.",
     "ReplyTooLarge": "The reply was far larger than the hub's message. It may contain data, so read the app.",
+    "StateLost": "The client has lost the app's state, so its replies would change the model. Tell the data "
+    "scientist, who can set spec.client.onStateLoss to Continue and retry the training.",
     "ReplyUnreadable": "The reply was malformed, so the gate could not filter it. Read the app.",
     "ArrayMissing": f"The reply lacked an array of the model. {_MISFIT}",
     "WrongShape": f"An array had another shape than the model's, so it may contain rows. {_MISFIT}",

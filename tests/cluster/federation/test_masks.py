@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import functools
 import json
 from collections.abc import Iterator
 from pathlib import Path
@@ -56,20 +55,10 @@ def scale_agent(clusters: Clusters, edge: str, replicas: int) -> None:
     clusters.kubectl(edge, "scale", "deployment/hanse-agent", "-n", "hanse", f"--replicas={replicas}")
 
 
-def shorten_link_grace(clusters: Clusters) -> None:
-    """By default the hub would wait five minutes after each kill."""
-    kubectl = functools.partial(clusters.kubectl, HUB, "-n", "hanse-system")
-    stored = json.loads(kubectl("get", "cm/hanse-coordinator", "-o", "json"))["data"]["config.json"]
-    settings = json.dumps(json.loads(stored) | {"link_grace_seconds": 30})
-    kubectl("patch", "cm/hanse-coordinator", "-p", json.dumps({"data": {"config.json": settings}}))
-    kubectl("delete", "pods", "-l", "app.kubernetes.io/component=coordinator")
-    kubectl("rollout", "status", "deployment/hanse-coordinator")
-
-
 def test_the_model_is_that_of_those_that_count_and_the_hub_has_no_update(
     clusters: Clusters, bare: provider.Bare, tmp_path: Path
 ) -> None:
-    shorten_link_grace(clusters)
+    trainings.shorten_link_grace(clusters)
     keys = {}
     for edge, examples in EXAMPLES.items():
         clusters.offer(edge, NAME, rules=[masked.RULE])

@@ -10,6 +10,7 @@ from __future__ import annotations
 import asyncio
 import base64
 import contextlib
+import functools
 import json
 import subprocess
 import sys
@@ -283,3 +284,13 @@ def packed(client_app: str, server_app: str, pyproject: str = federations.PYPROJ
 def _own(kind: str, name: str, namespace: str, spec: Mapping[str, Any]) -> Manifest:
     metadata = {"name": name, "namespace": namespace}
     return {"apiVersion": federations.API, "kind": kind, "metadata": metadata, "spec": dict(spec)}
+
+
+def shorten_link_grace(clusters: Clusters) -> None:
+    """By default the hub would wait five minutes for a lost edge."""
+    kubectl = functools.partial(clusters.kubectl, HUB, "-n", "hanse-system")
+    stored = json.loads(kubectl("get", "cm/hanse-coordinator", "-o", "json"))["data"]["config.json"]
+    settings = json.dumps(json.loads(stored) | {"link_grace_seconds": 30})
+    kubectl("patch", "cm/hanse-coordinator", "-p", json.dumps({"data": {"config.json": settings}}))
+    kubectl("delete", "pods", "-l", "app.kubernetes.io/component=coordinator")
+    kubectl("rollout", "status", "deployment/hanse-coordinator")

@@ -3,7 +3,7 @@
 import signal
 
 import pytest
-from flwr.app import Message, RecordDict
+from flwr.app import Message
 
 from edge_agent.client import config
 from tests.fakes import exchange, gated_edge
@@ -62,36 +62,44 @@ def test_a_damaged_app_that_has_answered_keeps_its_files_and_is_reported(site: S
     assert (site.directory / "state/app/notes.txt").read_text() == "Ada"
 
 
-@pytest.mark.parametrize("is_busy", [False, True], ids=["idle", "busy"])
-def test_a_stopping_client_saves_what_a_full_disk_has_refused(site: Site, is_busy: bool) -> None:
+def push_to_a_full_disk(site: Site) -> list[str]:
+    site.until((site.directory / "state/kept/unused").exists)
+    refuse_writes(site, "state-2")
+    site.federation.started()
+    ids = list(site.federation.grid.push_messages([Message(client_site.ARRAYS, ZURICH, "train")]))
+    site.federation.until(lambda: site.federation.cluster_progress("zurich").reason == "StorageFull")
+    assert not list(site.federation.grid.pull_messages(ids))
+    return ids
+
+
+def await_count(site: Site, ids: list[str]) -> int:
+    replies: list[Message] = []
+    site.until(lambda: replies or replies.extend(site.federation.grid.pull_messages(ids)))
+    return replies[0].content["seen"]["count"]
+
+
+def test_a_reply_waits_with_storage_full_and_leaves_when_there_is_room(site: Site) -> None:
     site.write_app(APP)
-    with site.client() as process:
-        site.until((site.directory / "state/kept/unused").exists)
-        refuse_writes(site, "state-2")
-        assert site.ask().content["seen"]["count"] == 2
-        assert (site.directory / "state/kept/lost").exists()
-        if is_busy:
-            site.federation.grid.push_messages([Message(RecordDict(), ZURICH, "query.hangs")])
-            site.until((site.directory / "state/app/hangs").exists)
-        site.expect_end()
-        process.send_signal(signal.SIGTERM)
-        assert process.wait() != 0
+    with site.client():
+        ids = push_to_a_full_disk(site)
+        (site.directory / "state/kept/state-2").rmdir()
+        assert await_count(site, ids) == 2
+        assert site.federation.on_loop(lambda: site.federation.cluster_progress("zurich")).reason == ""
     with site.client():
         assert site.ask().content["seen"]["count"] == 4
 
 
-def test_a_state_that_could_not_be_saved_at_the_stop_is_reported_with_its_cause(site: Site) -> None:
+def test_a_client_that_is_stopped_on_a_full_disk_repeats_the_message(site: Site) -> None:
     site.write_app(APP)
     with site.client() as process:
-        site.until((site.directory / "state/kept/unused").exists)
-        refuse_writes(site, "state-2", "state-3")
-        site.ask()
+        ids = push_to_a_full_disk(site)
         site.expect_end()
         process.send_signal(signal.SIGTERM)
-        process.wait()
-    with site.client(may_end=True) as process:
-        assert process.wait() == config.STATE_NOT_SAVED
-    assert "make room there" in site.read_termination_message()["message"]
+        assert process.wait() != 0
+    (site.directory / "state/kept/state-2").rmdir()
+    with site.client():
+        assert await_count(site, ids) == 2
+        assert site.ask().content["seen"]["count"] == 4
 
 
 def test_results_are_copied_by_the_next_client_if_a_crash_came_before_the_reply(

@@ -98,8 +98,6 @@ def test_a_damaged_state_is_said_and_not_replaced(start: Any, tmp_path: Path, si
     os.kill(pid, signal.SIGKILL)
 
     assert run.wait() == 1, run.diagnostics()
-    assert run.report["reason"] == "QuorumLost", run.diagnostics()
-    victim = run.cluster(VICTIM)
-    assert (victim["state"], victim["reason"]) == ("Failed", "StateLost")
-    assert "check that disk, then start a new training" in victim["message"]
+    assert run.report["reason"] == "ClientStateLost", run.diagnostics()
+    assert f"The client at {VICTIM} cannot read" in run.report["message"]
     assert calls(signals, VICTIM) == UNDISTURBED[: UNDISTURBED.index(("train-3", 4)) + 1]

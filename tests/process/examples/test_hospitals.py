@@ -84,7 +84,9 @@ def test_json_is_one_object_with_the_documented_keys(runs: Runs) -> None:
     assert report["rounds"] == ROUNDS
     documented = "training, state, reason, message, rounds, metrics, clusters, model, seconds"
     documented += ", phaseSeconds, bytes, peakMemoryBytes, results, configuration, tracking, privacy, advice"
-    documented += ", partition, basis, sweep, dataUse, datasetWrites, undeclaredRecords, personalState"
+    documented += (
+        ", partition, basis, sweep, dataUse, datasetWrites, undeclaredRecords, personalState, sharedModel"
+    )
     assert set(documented.split(", ")) == set(report)
     assert {entry["name"] for entry in report["clusters"]} == EDGES
     for entry in report["clusters"]:

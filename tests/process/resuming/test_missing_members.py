@@ -1,8 +1,10 @@
 """A simulation fails instead of completing with another model, and --resume continues it in that round."""
 
+import json
 from pathlib import Path
 
 import pytest
+import yaml
 from safetensors.numpy import load_file
 
 from tests.process import federations, running
@@ -17,6 +19,7 @@ from flwr.app import Array, ArrayRecord, ConfigRecord, Message, MetricRecord, Re
 from flwr.clientapp import ClientApp
 
 app = ClientApp()
+SEEN = []
 
 
 @app.train()
@@ -31,6 +34,15 @@ def train(message, context):
         (signals / "volume-is-lost").unlink()
         shutil.rmtree(pathlib.Path.cwd().parent / "kept")
         os._exit(4)
+    if (name, number) == ("edge-3", 2) and (signals / "state-is-damaged").exists():
+        (signals / "state-is-damaged").unlink()
+        for file in pathlib.Path.cwd().parent.glob("kept/state-*"):
+            file.write_bytes(b"torn")
+        os._exit(4)
+    if (name, number) == ("edge-3", 2) and (signals / "client-crashes").exists():
+        (signals / "client-crashes").unlink()
+        os._exit(4)
+    SEEN.append(number)
     calls = context.state.get("kept", {"calls": 0})["calls"] + 1
     context.state["kept"] = ConfigRecord({"calls": calls})
     step = np.float32(calls * int(name[-1]))
@@ -41,13 +53,26 @@ def train(message, context):
 """Each edge adds its number times its count of calls, so three rounds give 2 + 4 + 6. It never evaluates."""
 
 
-def fail_in_round_2(place: Path, fault: str) -> dict:
+def write_project(place: Path, fault: str, rule: dict | None = None) -> Path:
     (place / fault).touch()
     app = {"source": {"path": "app"}, "runConfig": {"signals": str(place), "rounds": 3}}
     spec = {"app": app, "client": {"maximumRestarts": 1}}
     project = federations.SimulationFiles(federations.honest(3), spec, client_app=CLIENT_APP).write(
         place / "p"
     )
+    for file in project.glob("edges/*/*.yaml") if rule else ():
+        resources = list(yaml.safe_load_all(file.read_text()))
+        for resource in resources:
+            if resource["kind"] == "EdgeDataset":
+                resource["spec"]["declare"] = {"examples": 1}
+            elif resource["kind"] == "EdgePolicy":
+                resource["spec"]["rules"][0] |= rule
+        file.write_text(yaml.safe_dump_all(resources))
+    return project
+
+
+def fail_in_round_2(place: Path, fault: str, rule: dict | None = None) -> dict:
+    project = write_project(place, fault, rule)
     failed = running.complete(place, "simulate", project, "--no-pool", "-o", "json")
     assert failed.process.returncode == 1 and "simulate --resume" in failed.stderr, failed.diagnostics()
     return failed.report
@@ -82,3 +107,32 @@ def test_a_lost_state_ends_it_until_the_user_accepts_the_loss(tmp_path: Path) ->
     assert "set spec.client.onStateLoss to Continue" in report["message"]
     assert resume(tmp_path) == "ClientStateLost"
     assert resume(tmp_path, "spec.client.onStateLoss=Continue") == pytest.approx(2 + (2 + 4 + 3) / 3 + 5)
+
+
+def test_damaged_state_is_discarded_only_when_the_user_accepts_the_loss(tmp_path: Path) -> None:
+    report = fail_in_round_2(tmp_path, "state-is-damaged")
+    assert report["reason"] == "ClientStateLost" and "edge-3 cannot read" in report["message"]
+    assert "set spec.client.onStateLoss to Continue" in report["message"]
+    assert resume(tmp_path, "spec.client.onStateLoss=Continue") == pytest.approx(2 + (2 + 4 + 3) / 3 + 5)
+
+
+def test_a_gate_that_filters_stops_the_replies_after_a_loss_until_it_is_accepted(tmp_path: Path) -> None:
+    rule = {"release": {"arrays": ["*"], "replyIntervalSeconds": 0}}
+    report = fail_in_round_2(tmp_path, "volume-is-lost", rule)
+    assert "edge-3" in report["message"] and "StateLost" not in json.dumps(report)
+    audit = running.complete(
+        tmp_path, "audit", "show", report["results"], "--cluster", "edge-3", "-o", "json"
+    )
+    assert "StateLost" in audit.stdout, audit.diagnostics()
+    assert (tmp_path / "edge-3").read_text().split() == ["1", "2", "2"], "no further attempt reaches the app"
+    # The stopped answer has counted one call.
+    assert resume(tmp_path, "spec.client.onStateLoss=Continue") == pytest.approx(2 + 4 + (3 + 6 + 9) / 3)
+
+
+def test_a_reset_module_variable_is_no_loss_and_the_card_names_it(tmp_path: Path) -> None:
+    project = write_project(tmp_path, "client-crashes")
+    done = running.complete(tmp_path, "simulate", project, "--no-pool", "--keep", "run", "-o", "json")
+    assert done.report["state"] == "Completed", done.diagnostics()
+    card = json.loads((tmp_path / "run/card.json").read_text())
+    assert card["reset_variables"] == {"edge-3": ["tiny.client_app.SEEN"]} and not card["state_losses"]
+    assert float(load_file(tmp_path / "run/model.safetensors")["bias"][0]) == pytest.approx(12)

@@ -36,7 +36,7 @@ def test_each_way_serves_the_state_of_an_evaluation_that_starts_empty(
     simulated = running.complete(tmp_path, "simulate", create(tmp_path), mode, "--keep", "run")
     assert re.search(r"as served +error [\d.]+ ", simulated.stdout), simulated.diagnostics()
     assert "serve run --edge north" in simulated.stdout
-    assert "may depend on state" not in simulated.stdout
+    assert "not served" not in simulated.stdout
     assert "has left nothing" not in simulated.stdout
     assert "is removed with the run" not in simulated.stdout + simulated.stderr
     assert json.loads((tmp_path / "run/report.json").read_text())["personalState"]["clusters"].keys() == {
@@ -106,16 +106,13 @@ def test_an_interrupted_last_evaluation_is_resumed_without_training(tmp_path: Pa
     assert again.wait() != 0 and "it has completed" in again.stderr
 
 
-def test_without_the_key_nothing_is_kept_and_the_figures_get_a_warning(tmp_path: Path) -> None:
+def test_without_the_key_a_model_whose_evaluation_fits_state_is_not_served(tmp_path: Path) -> None:
     project = create(tmp_path, personal_app.PYPROJECT.replace("personal-state = true", ""))
     simulated = running.complete(tmp_path, "simulate", project, "--keep", "run")
-    warning = "The figures may depend on state at the edges that the stored model does not have"
-    assert warning in simulated.stdout
+    cause = "arrays that each evaluation leaves in context.state"
+    assert cause in simulated.stdout and "serve run" not in simulated.stdout
     assert not (tmp_path / "run/personal-state").exists()
-    assert warning in running.complete(tmp_path, "serve", "run", "--address", "256.0.0.1").stderr
-    assert (
-        "does not set personal-state" in running.complete(tmp_path, "serve", "run", "--edge", "north").stderr
-    )
+    assert cause in running.complete(tmp_path, "serve", "run", "--address", "256.0.0.1").stderr
 
 
 def test_a_script_that_leaves_no_state_gets_a_warning(tmp_path: Path) -> None:

@@ -65,6 +65,9 @@ def test_a_damaged_key_is_replaced_only_if_it_has_encrypted_no_state(
     (paths.client(ASSIGNMENT) / "state/kept/state-2").touch()
     with pytest.raises(state_directories.LostKey, match=r"state\.key is damaged; check that disk"):
         state_directories.provide(paths, ASSIGNMENT, is_synced=True)
+    accepting = dataclasses.replace(ASSIGNMENT, discards_damaged_state=True)
+    assert any(state_directories.provide(paths, accepting, is_synced=True))
+    assert not (paths.client(ASSIGNMENT) / "state/kept").exists()
 
 
 def test_a_damaged_key_of_the_gate_is_never_used(tmp_path: Path, leaves_zeros: bool) -> None:

@@ -78,17 +78,25 @@ def test_a_failed_sync_counts_for_as_long_as_the_disk_has_other_bytes(tmp_path, 
     assert files.sync()
 
 
-def test_a_failed_sync_is_no_error_of_the_app_and_the_next_client_blames_the_disk(tmp_path: Path) -> None:
-    def fail() -> bool:
-        raise OSError(errno.EIO, "Input/output error")
+def test_a_reply_waits_until_the_files_of_the_app_are_synced(tmp_path: Path) -> None:
+    steps = []
 
-    saved, sent = saved_state.SavedState(tmp_path, KEY, has_thread=False), []
+    def sync_files() -> bool:
+        if len(steps) < 2:
+            raise OSError(errno.EIO, "Input/output error")
+        return True
+
+    saved = saved_state.SavedState(tmp_path, KEY, has_thread=False)
     saved.open()
-    saved.save_answer("t-1-5", EMPTY, reply("t-1-5"), lambda: sent.append(1), sync_files=fail)
-    saved.save_again(fail)
-    assert sent == [1]
-    with pytest.raises(saved_state.StateLostError, match="repair the disk"):
-        Opened(tmp_path)
+    saved.save_answer(
+        "t-1-5",
+        EMPTY,
+        reply("t-1-5"),
+        lambda: steps.append("sent"),
+        sync_files=sync_files,
+        wait_for_room=lambda: not steps.append("waited"),
+    )
+    assert steps == ["waited", "waited", "sent"]
 
 
 @pytest.mark.parametrize("has_changed_files", [False, True])

@@ -54,7 +54,8 @@ def test_what_is_removed_is_named_in_the_log(tmp_path: Path) -> None:
         for _ in range(2):
             left.save(RecordDict({"head": ArrayRecord([np.zeros(1)])}))
     assert [path.name for path in tmp_path.iterdir()] == ["scores.csv"]
-    (line,) = lines
+    line, of_arrays = lines
+    assert (of_arrays["reason"], of_arrays["name"]) == ("StateHasArrays", "head")
     assert (line["reason"], line["count"], line["name"]) == ("ResultsRemoved", 2, "scores.csv")
 
 

@@ -12,7 +12,6 @@ import json
 import os
 import resource
 import shutil
-import stat
 import threading
 import tracemalloc
 from collections.abc import Iterator
@@ -27,6 +26,8 @@ from edge_agent.client import encrypted_files, numbered_files, saved_state
 from federation.wire import outbox
 from tests.fakes import system_calls, waiting
 from tests.fakes.saved_states import EMPTY, KEY, Opened, bits, counted, reply, stream
+
+UNENCODABLE = RecordDict({"count": ConfigRecord({"calls": 2**70})})
 
 
 def names(directory: Path) -> list[str]:
@@ -199,12 +200,15 @@ def test_replies_that_found_no_room_are_written_with_a_later_state(
     opened = Opened(directory)
     opened.keep.save_answer("t-1-5", EMPTY, reply("t-1-5"), took_seconds=0.01)
     opened.keep.save_answer("t-2-5", EMPTY, reply("t-2-5"))
-    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5"))
-    full[0] = False
-    opened.keep.save_answer("t-4-5", counted(2), reply("t-4-5"))
+
+    def make_room() -> bool:
+        full[0] = False
+        return True
+
+    opened.keep.save_answer("t-3-5", counted(2), reply("t-3-5"), wait_for_room=make_room)
     opened.close()
     after = Opened(directory)
-    assert list(after.replies) == ["t-1-5", "t-2-5", "t-3-5", "t-4-5"]
+    assert list(after.replies) == ["t-1-5", "t-2-5", "t-3-5"]
     assert bits(after.state) == bits(counted(2))
     after.close()
 
@@ -212,7 +216,7 @@ def test_replies_that_found_no_room_are_written_with_a_later_state(
 def test_a_full_disk_has_room_again_when_replies_are_confirmed(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """They were written with a state that found none; the next one does, and outlives the client."""
+    """They were written with a state that found none, and must not keep it waiting for ever."""
     data = os.urandom(50_000)
     room = int(2.5 * len(data))
 
@@ -230,18 +234,20 @@ def test_a_full_disk_has_room_again_when_replies_are_confirmed(
     opened = Opened(directory)
     for number in (1, 2):
         opened.keep.save_answer(f"t-{number}-5", EMPTY, reply(f"t-{number}-5", data), took_seconds=0.01)
-    opened.keep.save_answer("t-3-5", counted(1), reply("t-3-5", data))
-    for number in (1, 2, 3):
-        opened.keep.on_confirmed(outbox.reply_id(f"t-{number}-5"))
-    waiting.until(lambda: "reply" not in names(directory))
-    opened.keep.save_answer("t-4-5", counted(2), reply("t-4-5", data))
+
+    def confirm_replies() -> bool:
+        for number in (1, 2):
+            opened.keep.on_confirmed(outbox.reply_id(f"t-{number}-5"))
+        return True
+
+    opened.keep.save_answer("t-3-5", counted(2), reply("t-3-5", data), wait_for_room=confirm_replies)
     opened.close()
     after = Opened(directory)
     assert bits(after.state) == bits(counted(2))
     after.close()
 
 
-def test_a_state_that_finds_no_room_leaves_no_earlier_one(
+def test_a_state_that_cannot_be_encoded_leaves_no_earlier_one(
     directory: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Also if the last answer before it becomes durable in that moment: the reply leaves, and counts."""
@@ -254,13 +260,12 @@ def test_a_state_that_finds_no_room_leaves_no_earlier_one(
     def send() -> None:
         shutil.copytree(directory, killed)
 
-    system_calls.fail(monkeypatch, "open", errno.ENOSPC, lambda path, *_: path == directory / "state-4")
     system_calls.before(monkeypatch, "replace", finish_in_background)
     system_calls.fail(monkeypatch, "unlink", errno.EBUSY, in_background)  # so the earlier state stays
     opened = Opened(directory)
     opened.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     opened.keep.save_answer("t-2-5", counted(1), reply("t-2-5"))
-    opened.keep.save_answer("t-3-5", counted(2), reply("t-3-5"), send)
+    opened.keep.save_answer("t-3-5", UNENCODABLE, reply("t-3-5"), send)
     opened.close()
     with pytest.raises(saved_state.StateLostError, match="could not be kept"):
         saved_state.SavedState(killed, KEY).open()
@@ -505,48 +510,65 @@ class Disk:
             raise OSError(errno.ENOSPC, "No space left on device")
 
 
-def test_a_full_disk_costs_no_correctness_while_the_client_lives(directory: Path) -> None:
-    """A state that could not be kept is said to be lost, at each start, and no older one takes its place."""
-    disk = Disk()
+@pytest.mark.promise("A client with a full volume keeps its last commit, and withholds its reply")
+def test_a_client_that_ends_on_a_full_disk_keeps_its_last_commit(directory: Path) -> None:
+    disk, sent = Disk(), []
     first = Opened(directory, sync=disk.sync)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     disk.full = True
-    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
-    first.keep.save_answer("t-3-5", counted(3), reply("t-3-5"))
+    with pytest.raises(saved_state.NoRoomError):
+        first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"), lambda: sent.append("t-2-5"))
     first.close()
-    for _ in range(2):
-        with pytest.raises(saved_state.StateLostError, match="make room there"):
-            saved_state.SavedState(directory, KEY).open()
+    second = Opened(directory)
+    assert not sent and bits(second.state) == bits(counted(1))
+    assert list(second.replies) == ["t-1-5"] and not second.keep.was_answered("t-2-5")
+    second.close()
 
 
-def test_what_was_overtaken_does_not_count_again(directory: Path, tmp_path: Path) -> None:
-    """The client is killed before the thread beside it has removed the commit that it began with."""
-    disk = Disk()
-    first = Opened(directory, sync=disk.sync)
+@pytest.mark.parametrize("failing_sync", range(4))
+def test_a_kill_during_the_wait_finds_the_last_commit_whichever_sync_has_failed(
+    directory: Path, failing_sync: int
+) -> None:
+    """State, reply, commit and directory are synced in turn."""
+    numbers, killed = iter(()), directory.with_name("killed")
+
+    def sync(_: int) -> None:
+        if not in_background() and next(numbers, None) == failing_sync:
+            raise OSError(errno.ENOSPC, "No space left on device")
+
+    first = Opened(directory, sync=sync)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
-    disk.full = True
-    killed = tmp_path / "killed"
-    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"), lambda: shutil.copytree(directory, killed))
-    first.close()
-    with pytest.raises(saved_state.StateLostError):
-        saved_state.SavedState(killed, KEY).open()
+    first.close()  # nothing is removed during the copy
+    numbers = itertools.count()
+    first.keep.save_answer(
+        "t-2-5", counted(2), reply("t-2-5"), wait_for_room=lambda: bool(shutil.copytree(directory, killed))
+    )
+    for place, calls in ((killed, 1), (directory, 2)):
+        after = Opened(place)
+        assert bits(after.state) == bits(counted(calls)) and ("t-2-5" in after.replies) == (calls == 2)
+        after.close()
 
 
-def test_room_again_makes_up_for_a_full_disk(directory: Path) -> None:
-    """The next reply is saved completely, and the next process finds no sign of the full disk."""
-    disk = Disk()
-    first = Opened(directory, sync=disk.sync)
+def test_a_later_state_makes_up_for_one_that_could_not_be_encoded(directory: Path) -> None:
+    first = Opened(directory)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
-    disk.full = True
-    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
-    disk.full = False
+    first.keep.save_answer("t-2-5", UNENCODABLE, reply("t-2-5"))
     first.keep.save_answer("t-3-5", counted(2), reply("t-3-5"))
     first.close()
     second = Opened(directory)
     assert bits(second.state) == bits(counted(2))
-    assert "t-3-5" in second.replies
+    assert list(second.replies) == ["t-1-5", "t-2-5", "t-3-5"]
     second.close()
     assert "lost" not in names(directory)
+
+
+def test_a_script_that_has_only_described_its_start_has_kept_nothing(directory: Path) -> None:
+    described = {saved_state.SCRIPT_DIGESTS: ConfigRecord({"rows": b"1"})}
+    opened, replies = Opened(directory), [reply(f"t-{number}-5") for number in (1, 2, 3)]
+    for answer, state in zip(replies, (described, described | dict(counted(1)), described), strict=True):
+        opened.keep.save_answer(answer.header.reply_to_message_id, RecordDict(state), answer)
+    opened.close()
+    assert [answer.header.state_marks[0].after for answer in replies] == ["", "t-2-5", "t-3-5"]
 
 
 def test_a_reply_without_room_goes_out_all_the_same(directory: Path) -> None:
@@ -628,12 +650,10 @@ def test_an_equal_state_of_another_history_is_written(directory: Path, took_seco
 
 
 def test_a_history_goes_on_where_its_first_answer_is_not_kept(directory: Path) -> None:
-    """This happens on a full disk. Otherwise the app would lose the state that it has just reached."""
-    disk = Disk()
-    first = Opened(directory, sync=disk.sync)
+    """Otherwise the app would lose the state that it has just reached."""
+    first = Opened(directory)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
-    disk.full = True
-    first.keep.save_answer("u-1-5", counted(2), reply("u-1-5"))
+    first.keep.save_answer("u-1-5", UNENCODABLE, reply("u-1-5"))
     assert first.keep.continues("u-2-5")
     first.close()
 
@@ -660,22 +680,12 @@ def test_a_disk_that_fails_at_the_first_sync_keeps_nobody_from_training(director
 
 
 def test_a_lost_state_is_said_to_be_lost_after_a_loss_of_power_too(directory: Path) -> None:
-    """If the disk has no space for a file, the mark for the lost state has its final name before the reply is
-    sent.
-    """
+    """The mark for the lost state has its final name before the reply is sent."""
     listings: list[list[str]] = []
-    full = [False]
-
-    def sync(descriptor: int) -> None:
-        if full[0] and not stat.S_ISDIR(os.fstat(descriptor).st_mode):
-            raise OSError(errno.ENOSPC, "No space left on device")
-        listings.append(names(directory))
-
-    first = Opened(directory, sync=sync)
+    first = Opened(directory, sync=lambda _: listings.append(names(directory)))
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
-    full[0] = True
     sent: list[list[str]] = []
-    first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"), lambda: sent.append(listings[-1]))
+    first.keep.save_answer("t-2-5", UNENCODABLE, reply("t-2-5"), lambda: sent.append(listings[-1]))
     first.close()
     assert "lost" in sent[0] and "commit" not in sent[0]
 
@@ -695,8 +705,8 @@ def test_no_older_commit_counts_while_a_state_is_marked_as_lost(
 ) -> None:
     """The client is killed before it removes a file."""
     monkeypatch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)
-    disk, killed = Disk(), list[Path]()
-    first = Opened(directory, sync=disk.sync)
+    killed = list[Path]()
+    first = Opened(directory)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
     first.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
 
@@ -704,13 +714,12 @@ def test_no_older_commit_counts_while_a_state_is_marked_as_lost(
         if "lost" in names(directory):
             killed.append(shutil.copytree(directory, tmp_path / f"killed-{len(killed)}"))
 
-    disk.full = True
     with monkeypatch.context() as patch:
         system_calls.before(patch, "unlink", kill)
-        first.keep.save_answer("t-3-5", counted(3), reply("t-3-5"), kill)
+        first.keep.save_answer("t-3-5", UNENCODABLE, reply("t-3-5"), kill)
     first.close()
     for image in killed:
-        with pytest.raises(saved_state.StateLostError, match="make room there"):
+        with pytest.raises(saved_state.StateLostError, match="could not be kept"):
             saved_state.SavedState(image, KEY).open()
     assert killed
 

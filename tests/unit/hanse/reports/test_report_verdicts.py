@@ -1,5 +1,6 @@
 """The report claims a gain only if its interval supports it, and says what it does not know."""
 
+import dataclasses
 import html
 import json
 import re
@@ -8,14 +9,12 @@ from pathlib import Path
 
 import pytest
 
-from federation.apps import bundle
-from federation.models import round_history, stored_models
+from federation.models import round_history
 from federation.models.round_history import Reply
 from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.reports import alone_in_simulation, fairness, report_page, report_sentence
 from hanse.reports.model_matrix import EvaluatedModel, Matrix, Rivals
-from hanse.results import personalization
 from hanse.session.session import Session
 from tests.fakes import histories, resources
 
@@ -211,37 +210,23 @@ def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Pat
 
 
 @pytest.mark.parametrize(
-    ("code", "is_personalized"),
+    ("with_state", "shared_model", "is_personalized"),
     [
-        ("@app.evaluate()\ndef score(message, context): context.state['head']", True),
-        ("def client_fn(ctx): return Client(ctx.state)", True),
-        ("def load(shared): net.load_state_dict(shared, strict=False)", True),
-        ("@app.train()\ndef train(message, context): context.state['control']", False),
-        ("def load(arrays): net.load_state_dict(arrays); optimizer.state.clear()", False),
+        ([], {}, False),
+        (["bern"], {}, True),
+        (["bern"], {"doubt": ""}, False),
+        ([], {"doubt": "it is worse"}, True),
     ],
 )
 def test_a_personalized_model_is_compared_only_where_it_was_trained(
-    tmp_path: Path, code: str, is_personalized: bool
+    tmp_path: Path, with_state: list[str], shared_model: dict, is_personalized: bool
 ) -> None:
-    matrix, app = compared(tmp_path, 100), tmp_path / "code"
-    app.mkdir()
-    (app / "client.py").write_text(code)
-    (app / "pyproject.toml").write_text(
-        '[project]\nname = "a"\nversion = "1"\n[tool.flwr.app.components]\nclientapp = "client:app"\n'
+    matrix, card = compared(tmp_path, 100), tmp_path / "card.json"
+    card.write_text(json.dumps(json.loads(card.read_text()) | {"evaluated_with_state": with_state}))
+    run = dataclasses.replace(
+        matrix.run, report={"state": "Completed", **matrix.run.report, "sharedModel": shared_model}
     )
-    packed, card = bundle.pack(app), tmp_path / "card.json"
-    (tmp_path / stored_models.APP).write_bytes(packed.data)
-    card.write_text(json.dumps(json.loads(card.read_text()) | {"app_digest": packed.digest}))
-    page = words(Matrix(matrix.run, fairness.drop_unfair_figures(matrix.run, matrix.rivals)))
+    page = words(Matrix(matrix.run, fairness.drop_unfair_figures(run, matrix.rivals)))
     assert "bern gains on its own rows" in page
     assert ("better than the own model" not in page) == is_personalized
-    assert ("may keep personal layers (client.py" in page) == is_personalized
-
-
-def test_no_template_is_taken_for_personalized() -> None:
-    paths = (Path(__file__).parents[4] / "simulations").rglob("app/**/*.py")
-    # SCAFFOLD keeps arrays in context.state, which the report cannot tell from personal layers.
-    # The sensors' example is personalized.
-    with_state = {"digits-methods", "sensors"}
-    files = {str(path): path.read_bytes() for path in paths if with_state.isdisjoint(path.parts)}
-    assert files and personalization.find_personal_layers(files) == ""
+    assert ("may keep personal layers" in page) == is_personalized

@@ -73,6 +73,16 @@ def test_a_single_message_needs_its_reply_too(sender: events.Sender) -> None:
     assert read_end(output) == "ClientAppFailed"
 
 
+@pytest.mark.parametrize("end", [events.StorageChanged(3, False, 1000), events.NodeConnected(3, 1000)])
+def test_no_deadline_counts_the_wait_for_room_on_a_disk(end: events.Event) -> None:
+    machine = start()
+    output = machine.handle(push("1", *ALL), reply("a", 1), reply("b", 2), events.StorageChanged(3, True, 2))
+    assert only(output, instructions.ReportCluster)[-1].reason == "StorageFull"
+    assert read_end(machine.handle(events.TimePassed(1000), end)) == ""
+    assert read_end(machine.handle(events.TimePassed(999 + RULES.deadline_seconds))) == ""
+    assert read_end(machine.handle(events.TimePassed(1001 + RULES.deadline_seconds))) == "DeadlineExceeded"
+
+
 def test_an_update_that_the_strategy_excludes_is_missing() -> None:
     output = start().handle(events.RepliesCollected(1, 2, ((3, "it has other records"),), 1))
     assert read_end(output) == "QuorumLost" and not only(output, instructions.AcceptRound)
