@@ -6,6 +6,8 @@ metadata:
   labels:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/part-of: hanse
+  annotations:
+    hanse.dev/version: 0.13.0
 spec:
   group: hanse.dev
   names:

@@ -82,13 +82,8 @@ async def temporary(
 async def _end_gracefully(api: client.Client, namespace: str, name: str, seconds: float) -> None:
     await kube_api.existed(api.delete("Pod", name, namespace))
     try:
-        async with (
-            asyncio.timeout(seconds),
-            object_watch.following(api, "Pod", namespace, fields=f"metadata.name={name}") as changes,
-        ):
-            async for present in changes:
-                if not present:
-                    return
+        async with asyncio.timeout(seconds):
+            await wait_until_gone(api, namespace, fields=f"metadata.name={name}")
     except TimeoutError as error:
         raise Failed(f"Pod {namespace}/{name} has not ended after {seconds:g} s; check its node") from error
 
@@ -132,8 +127,8 @@ def _has_started(pod: client.Object, name: str) -> bool:
     return is_running(pod)
 
 
-async def wait_until_gone(api: client.Client, namespace: str, labels: str) -> None:
-    async with object_watch.following(api, "Pod", namespace, labels=labels) as changes:
+async def wait_until_gone(api: client.Client, namespace: str, labels: str = "", *, fields: str = "") -> None:
+    async with object_watch.following(api, "Pod", namespace, labels=labels, fields=fields) as changes:
         async for present in changes:
             if not present:
                 return

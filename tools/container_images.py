@@ -33,7 +33,7 @@ def find_engine() -> str:
 def run(command: Sequence[str], advice: str) -> None:
     """Run a command with its progress on the terminal."""
     if subprocess.run(command, env={**os.environ, **with_docker.ENVIRONMENT}, check=False).returncode:
-        if list(command[:2]) == ["docker", "build"]:
+        if list(command[:2]) in (["docker", "build"], ["docker", "buildx"]):
             advice = with_docker.advise_on_buildx() or advice
         sys.exit(f"{command[0]} {command[1]} failed; {advice}")
 
@@ -55,6 +55,15 @@ def compute_tag(platforms: Sequence[str]) -> str:
     return image_tags.compute(platform.removeprefix("linux/").partition("/")[0] for platform in platforms)
 
 
+def _advise_on_index(host: str) -> str:
+    """Return why Docker cannot write an index. Its daemon has just pushed the parts, so the login works."""
+    return (
+        f"Docker has pushed the images, but `docker buildx imagetools` connects to {host} itself and ignores "
+        "the daemon's insecure-registries and certs.d. If the registry has its own CA, add that CA to this "
+        "machine's trust store. If it has no TLS, build one architecture with ARGS='--platform linux/amd64'"
+    )
+
+
 def push(engine: str, parts: Sequence[str], name: str) -> None:
     """Give a name in the registry to one local image, or to an index of several that were pushed."""
     advice = f"if the registry needs a password, first run: {engine} login {name.partition('/')[0]}"
@@ -62,7 +71,8 @@ def push(engine: str, parts: Sequence[str], name: str) -> None:
         run([engine, "tag", parts[0], name], _SEE_ABOVE)
         run([engine, "push", name], advice)
     elif engine == "docker":
-        run([engine, "buildx", "imagetools", "create", "--tag", name, *parts], f"it needs buildx; {advice}")
+        command = [engine, "buildx", "imagetools", "create", "--tag", name, *parts]
+        run(command, _advise_on_index(name.partition("/")[0]))
     else:
         index = f"localhost/hanse-index-{secrets.token_hex(4)}"  # a local image may have the name itself
         run([engine, "manifest", "create", index, *(f"docker://{part}" for part in parts)], advice)

@@ -47,13 +47,14 @@ PRINTED = {
 TAGGED = (
     "docs/guide/trainings.md",
     "examples/nightly-retraining.yaml",
+    "manifests/edge/base/deployment.yaml",
     "manifests/gitops/jobs/argo-workflows.yaml",
     "manifests/gitops/jobs/model-reader.yaml",
     "manifests/gitops/jobs/retrain-weekly.yaml",
     "manifests/gitops/jobs/wait-for-model.yaml",
     "manifests/release/kustomization.yaml",
 )
-TAG = re.compile(r"(newTag: |hanse/[a-z-]+:)\d+\.\d+\.\d+[\w.-]*")
+TAG = re.compile(r"(newTag: |hanse\.dev/version: |hanse/[a-z-]+:)\d+\.\d+\.\d+[\w.-]*")
 
 # What the generators read and write: the packages, and the places of what they make.
 NEEDED = (

@@ -10,10 +10,15 @@ import yaml
 
 from federation.api import meta, resources, schema
 from federation.api.text import yaml_text
+from federation.system.version import VERSION
 
 HEADER = (
     "# Made by `python -m federation.api.crds --output crds/`; change the models in federation/api instead.\n"
 )
+
+VERSION_ANNOTATION = f"{meta.GROUP}/version"
+"""On an edge's definitions and its agent's pod. The admission policy `hanse-keep-agent` compares them."""
+_EDGE_KINDS = ("EdgeDataset", "EdgePolicy")
 
 
 def definition(resource: type[meta.Resource]) -> dict[str, Any]:
@@ -37,12 +42,14 @@ def definition(resource: type[meta.Resource]) -> dict[str, Any]:
         "additionalPrinterColumns": [_column(column) for column in info.columns],
         "schema": {"openAPIV3Schema": {**root, "properties": {**root["properties"], "status": status}}},
     }
+    annotations = {"annotations": {VERSION_ANNOTATION: VERSION}} if info.kind in _EDGE_KINDS else {}
     return {
         "apiVersion": "apiextensions.k8s.io/v1",
         "kind": "CustomResourceDefinition",
         "metadata": {
             "name": f"{info.plural}.{meta.GROUP}",
             "labels": {"app.kubernetes.io/name": "hanse", "app.kubernetes.io/part-of": "hanse"},
+            **annotations,
         },
         "spec": {
             "group": meta.GROUP,

@@ -18,6 +18,7 @@ from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Mappi
 from typing import Any, NamedTuple, TypeVar
 
 from coordinator.operator.model_services import version_registry
+from coordinator.operator.storage import cluster_objects
 from federation.kube import client, errors, object_watch, stores
 from federation.serving import server_objects
 from federation.telemetry import logs
@@ -26,9 +27,12 @@ _log = logs.get_logger(__name__)
 
 WATCHED_LABELS = {
     **dict.fromkeys((*server_objects.KINDS, "Pod"), server_objects.SERVICE_LABEL),
-    "ConfigMap": version_registry.SERVICE_LABEL,
+    "ConfigMap": f"{version_registry.SERVICE_LABEL},{cluster_objects.selector(version_registry.COMPONENT)}",
 }
-"""By kind, the label of the watched objects. A list of such a kind must select only objects that have it."""
+"""By kind, the selector of the watched objects. A list of such a kind must select only watched objects.
+
+A watch keeps its objects in memory, so it omits the ConfigMaps with the apps of versions.
+"""
 
 UNWATCHED_SECONDS = 60.0
 RETRY_SECONDS = 60.0
@@ -119,10 +123,12 @@ class ReadCache:
             self._answers[place] = valid_answers
 
     def _store(self, kind: str, namespace: str, query: _Query, content: Any) -> None:
+        if kind == "ConfigMap" and query.name and content is not None and content.get("binaryData"):
+            return  # an app has up to 1 MiB, and is read only to record or to evaluate a version
         is_watched = kind in WATCHED_LABELS
         if is_watched and query.name:
             labels = {} if content is None else content["metadata"].get("labels") or {}
-            is_watched = WATCHED_LABELS[kind] in labels
+            is_watched = WATCHED_LABELS[kind].partition(",")[0] in labels
         expires_at = math.inf if is_watched else asyncio.get_running_loop().time() + UNWATCHED_SECONDS
         self._answers.setdefault((kind, namespace), {})[query] = _Answer(content, expires_at)
 

@@ -86,3 +86,62 @@ spec:
   policyName: hanse-keep-privacy
   paramRef: {namespace: hanse, selector: {}, parameterNotFoundAction: Allow}
   validationActions: [Deny]
+---
+# Helm and kubectl continue after a refused object. This policy keeps them from installing the older agent next to the
+# definitions that they could not replace.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: hanse-keep-agent
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/part-of: hanse
+spec:
+  failurePolicy: Ignore
+  paramKind: {apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition}
+  matchConstraints:
+    objectSelector:
+      matchLabels: {app.kubernetes.io/name: hanse, app.kubernetes.io/component: agent}
+    resourceRules:
+      - apiGroups: [apps]
+        apiVersions: [v1]
+        resources: [deployments]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    # A dry run of a rollback has not replaced the definitions.
+    - name: is-real
+      expression: "!request.dryRun"
+    # An installed agent may still be scaled or restarted, such as that of a second federation which is upgraded later.
+    - name: changes-image
+      expression: >-
+        oldObject == null || object.spec.template.spec.containers.exists(new, new.name == "agent" &&
+        !oldObject.spec.template.spec.containers.exists(old, old.image == new.image))
+  variables:
+    # Agents and definitions of 0.12.0 state no version.
+    - name: agent
+      expression: object.spec.template.metadata.?annotations[?"hanse.dev/version"].orValue("0.0").split(".")
+    - name: definition
+      expression: params.metadata.?annotations[?"hanse.dev/version"].orValue("0.0").split(".")
+  validations:
+    - expression: >-
+        int(variables.agent[0]) * 1000 + int(variables.agent[1]) >=
+        int(variables.definition[0]) * 1000 + int(variables.definition[1])
+      messageExpression: >-
+        'this agent is older than the CRD ' + params.metadata.name + ' of Hanse ' + variables.definition.join('.') +
+        '; keep the newer version, or first roll back the CRDs and then repeat the command'
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: hanse-keep-agent
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/part-of: hanse
+spec:
+  policyName: hanse-keep-agent
+  paramRef:
+    selector:
+      matchLabels: {app.kubernetes.io/name: hanse}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]

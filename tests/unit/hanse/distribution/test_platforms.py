@@ -29,12 +29,16 @@ match words:
     case ["push", name]:
         pushed[name] = local[name]
     case ["buildx", "imagetools", "create", "--tag", *_] if "docker" in sys.argv[0]:
+        if names[0].startswith("own-ca."):  # the daemon knows this CA from certs.d
+            sys.exit("x509: certificate signed by unknown authority")
         pushed[names[0]] = [platform for part in names[1:] for platform in pushed[part]]
     case ["manifest", "create", *_]:
         assert names[0] not in local, "that name is already in use"
         local[names[0]] = [platform for part in names[1:] for platform in pushed[part]]
     case ["manifest", "push", "--all", "--rm", *_]:
         pushed[names[1]] = local.pop(names[0])
+    case ["--version"] | ["version", *_] | ["buildx", "version"]:
+        print("28.0.0")
     case _:
         assert words == ["info"]
 file.write_text(json.dumps(state))
@@ -49,8 +53,8 @@ def make_images(request, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(program.parent))
     monkeypatch.setattr(image_tags, "RECORDS", tmp_path / "records")
-    return lambda platform: container_images.main(
-        ["--registry", REGISTRY, "--targets", "client", "--platform", platform]
+    return lambda platform, registry=REGISTRY: container_images.main(
+        ["--registry", registry, "--targets", "client", "--platform", platform]
     )
 
 
@@ -76,3 +80,11 @@ def test_one_command_pushes_both_and_a_later_build_says_what_it_removes(
     make_images("linux/arm64")
     assert "gets images for arm64 only, and loses any for amd64" in capsys.readouterr().out
     assert (read_platforms(tmp_path, VERSION), read_platforms(tmp_path, tag)) == (["linux/arm64"], both)
+
+
+@pytest.mark.parametrize("make_images", ["docker"], indirect=True)
+def test_an_index_that_fails_after_the_pushes_is_not_blamed_on_the_login(make_images) -> None:
+    with pytest.raises(SystemExit, match=r"own-ca\.example itself .* certs\.d") as failure:
+        make_images("linux/amd64,linux/arm64", "own-ca.example/hanse")
+    assert "login" not in str(failure.value)
+    make_images("linux/amd64", "own-ca.example/hanse")

@@ -3,11 +3,13 @@
 import asyncio
 import collections
 import contextlib
+import gc
 
 import pytest
 
-from coordinator.operator.model_services import reconciler, service_objects
+from coordinator.operator.model_services import read_cache, reconciler, service_objects
 from coordinator.operator.planning import prerequisites
+from coordinator.operator.storage import cluster_objects
 from federation.kube import errors, object_watch, stores
 from federation.runtime import pod_defaults, pods
 from tests.fakes import resources
@@ -127,3 +129,29 @@ async def test_new_pod_defaults_reach_a_settled_service_within_a_minute():
         await asyncio.sleep(65.1)
         template = (await server.get("Deployment", NAME, TEAM))["spec"]["template"]
         assert template["metadata"]["labels"]["cost-center"] == "heart"
+
+
+async def test_the_cache_holds_no_app_of_a_served_version():
+    server = ApiServer()
+    cache = read_cache.ReadCache(server)
+    watching = asyncio.create_task(cache.run())
+    await asyncio.sleep(1)
+    for number in range(3):
+        name = f"hanse-version-{number}-app"
+        manifest = cluster_objects.manifest(stores.Key("ConfigMap", name, TEAM), "model-app")
+        manifest["metadata"]["labels"]["hanse.dev/version-of"] = "risk"
+        await server.create(manifest | {"binaryData": {"app.fab": "UEsD" * 250_000}})
+    await asyncio.sleep(1)
+    with cache.reading_for(is_settled=True):
+        assert await cluster_objects.config_map(cache, TEAM, "hanse-version-0-app", "app.fab")
+    held_with_cache = count_apps()
+    watching.cancel()
+    await asyncio.wait({watching})
+    del cache, watching
+    assert held_with_cache == count_apps()
+
+
+def count_apps():
+    """Return how many copies of ConfigMaps with an app are in this process's memory."""
+    gc.collect()
+    return sum(type(value) is dict and "binaryData" in value for value in gc.get_objects())
