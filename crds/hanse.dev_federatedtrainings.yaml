@@ -1153,9 +1153,9 @@ spec:
                   default: false
                   type: boolean
                 stop:
-                  description: stop ends the training immediately and permanently, and keeps its status. The model
-                    of its last round is stored, unless the training is suspended or waiting. `hanse trainings stop`
-                    sets this field. Defaults to false. Can be set to true at any time, but not back to false.
+                  description: stop ends the training permanently, and keeps its status. The model of its last round
+                    is stored, even if the training is suspended or waiting. `hanse trainings stop` sets this field.
+                    Defaults to false. Can be set to true at any time, but not back to false.
                   default: false
                   type: boolean
                 activeDeadlineSeconds:

@@ -1132,9 +1132,8 @@ class FederatedTrainingSpec(ApiModel):
     stop: Annotated[
         bool,
         Doc(
-            "ends the training immediately and permanently, and keeps its status. The model of its last "
-            "round is stored, unless the training is suspended or waiting. `hanse trainings stop` sets this "
-            "field.",
+            "ends the training permanently, and keeps its status. The model of its last round is stored, "
+            "even if the training is suspended or waiting. `hanse trainings stop` sets this field.",
             Change.ONCE,
         ),
     ] = False

@@ -10,6 +10,27 @@ from federation.api import reasons
 from federation.api import training as training_api
 from federation.models import training_status
 
+_CANNOT_STORE = frozenset(
+    {
+        reasons.TrainingReason.JOURNAL_DAMAGED,
+        reasons.TrainingReason.JOURNAL_OF_ANOTHER_APP,
+        reasons.TrainingReason.OLDER_AGGREGATOR,
+        reasons.TrainingReason.PACKAGES_MISSING,
+        reasons.TrainingReason.STORAGE_FULL,
+        reasons.TrainingReason.STORAGE_UNAVAILABLE,
+    }
+)
+"""Reasons for which no aggregator can read the journal or store a model until a person has helped."""
+
+_WITHOUT_AGGREGATOR = frozenset(
+    {
+        reasons.TrainingReason.AGGREGATOR_LOST,
+        reasons.TrainingReason.RESUMING,
+        reasons.TrainingReason.UNPACKING_PACKAGES,
+        reasons.TrainingReason.WAITING_FOR_QUOTA,
+    }
+)
+
 
 def is_last_copy(*, current_round: int, surviving_round: int) -> bool:
     """Return whether a deletion would lose a finished round.
@@ -41,6 +62,16 @@ def must_keep_journal(spec: training_api.FederatedTrainingSpec, status: training
         if spec.stop or is_gone or not training_status.may_retry(status):
             return False
     return lacks_stored_model(spec, status)
+
+
+def stores_model_at_stop(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> bool:
+    """Return whether spec.stop stores the last round. For that, the hub starts an aggregator if none runs."""
+    running = status.condition(reasons.TrainingCondition.RUNNING)
+    if training_status.has_ended(status) or running.reason in _CANNOT_STORE:
+        return False
+    if spec.confidential is not None:  # its journal ends with its aggregator
+        return status.phase == reasons.TrainingPhase.RUNNING and running.reason not in _WITHOUT_AGGREGATOR
+    return status.condition(reasons.TrainingCondition.ACCEPTED).status != "False"
 
 
 def _stored_round(spec: training_api.FederatedTrainingSpec, status: training_status.Status) -> int:

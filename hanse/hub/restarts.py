@@ -31,21 +31,6 @@ from hanse.session.session import Session
 STOP_SECONDS = 180.0
 """How long a training may take to stop. The hub gives its aggregator a minute to store the model."""
 
-_RECOVERING = frozenset(
-    {
-        reasons.TrainingReason.AGGREGATOR_LOST,
-        reasons.TrainingReason.JOURNAL_DAMAGED,
-        reasons.TrainingReason.JOURNAL_OF_ANOTHER_APP,
-        reasons.TrainingReason.PACKAGES_MISSING,
-        reasons.TrainingReason.RESUMING,
-        reasons.TrainingReason.STORAGE_FULL,
-        reasons.TrainingReason.STORAGE_UNAVAILABLE,
-        reasons.TrainingReason.UNPACKING_PACKAGES,
-        reasons.TrainingReason.WAITING_FOR_QUOTA,
-    }
-)
-"""Reasons of a running training whose aggregator may be absent, or unable to store its newest model."""
-
 
 @dataclasses.dataclass(frozen=True)
 class Restart:
@@ -106,9 +91,7 @@ def _hub_trains_again(changed: Training) -> bool:
 
 
 def _stores_model_at_stop(training: Training) -> bool:
-    """Whether it has an aggregator. Without one, only the journal has the finished rounds."""
-    running = training.status.condition(reasons.TrainingCondition.RUNNING)
-    return training.phase == reasons.TrainingPhase.RUNNING and running.reason not in _RECOVERING
+    return last_copy.stores_model_at_stop(training_api.read_spec(training.spec)[0], training.status)
 
 
 def loses_rounds_at_stop(training: Training) -> bool:
@@ -150,7 +133,7 @@ def _about_rounds(session: Session, earlier: Training) -> list[str]:
             f"deleted with its journal. `{retry}` would continue it with its earlier app."
         ]
     state = f"{name} is {earlier.phase}" + (f" in round {number}" if number else "")
-    if _stores_model_at_stop(earlier):
+    if number and _stores_model_at_stop(earlier):
         return [f"{state}. It is stopped, and stores the model of its last finished round, if it has one."]
     if loses_rounds_at_stop(earlier):
         return [f"{state}, and cannot store a model now. Its finished rounds are deleted with its journal."]

@@ -10,7 +10,7 @@ from hanse.session.session import Session
 
 
 class WouldLoseRounds(Refused):
-    """The training has finished rounds, but no aggregator that could store their model."""
+    """The training has finished rounds, but no aggregator can store their model."""
 
 
 async def stop(session: Session, name: str, *, may_lose_rounds: bool) -> Training:
@@ -21,9 +21,7 @@ async def stop(session: Session, name: str, *, may_lose_rounds: bool) -> Trainin
     if training.has_ended:  # the field would only prevent a retry
         raise Refused(f"{name} has already ended ({training.phase}), so there is nothing to stop")
     if restarts.loses_rounds_at_stop(training) and not may_lose_rounds:
-        step = "wait until it is running"
-        if training.is_suspended:
-            step = f"run `{session.command('trainings', 'resume', name)}` and {step}"
+        step = f"first fix what `{session.command('trainings', 'describe', name)}` shows"
         raise WouldLoseRounds(
             f"{name} is {training.phase} in round {training.current_round} and cannot store its model now, "
             f"so stopping it discards the rounds that are in no stored model. To keep them, {step}"

@@ -204,14 +204,13 @@ async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no
         await team.reach("north-4")
         assert team.read_numbers("north-2.calls") == [2]
 
-        # The next aggregator gets the stop after it has replayed round 1, and its app fails there.
+        # The stop arrives while the next aggregator is replaying round 1.
         team.clear("server-1.began")
-        team.signal("server-1.waits", "server-1.fails")
+        team.signal("server-1.waits")
         await team.kill("server-3")
         await team.reach("server-1")
         await team.edit(stop=True)
-        log = tmp_path / "aggregator.log"
-        await team.wait(lambda: "training over" in log.read_text())
+        await team.wait(lambda: "reads the journal" in str(team.status["conditions"]))
         team.clear("server-1.waits")
         await team.wait_for_phase("Stopped")
         await team.wait_for_exit("server-1")
@@ -223,5 +222,36 @@ async def test_all_needed_errors_are_tried_again_and_a_stop_in_a_replay_loses_no
 
     assert "at most 100 is allowed" in str(second_team.status)
     assert_model(second_team, [{"north": 40}])
-    assert_model(team, [{"north": 40, "south": 60}])
-    assert len(team.read_journal_arrays()) > 5 * 4 * protection.values
+    assert_model(team, [{"north": 40, "south": 60}, {"north": 40}, {"north": 40, "south": 60}])
+    assert not team.read_journal_arrays()
+
+
+@pytest.mark.slow
+@pytest.mark.promise("Stopping a suspended or paused training stores its last round")
+@pytest.mark.parametrize(
+    ("protection", "is_suspended"),
+    [(actors.Protection(), True), (actors.Protection(), False), (MASKED, True)],
+    ids=["suspended", "paused", "masked"],
+)
+async def test_a_halted_training_stores_its_last_round_without_a_client(
+    tmp_path: Path, protection: actors.Protection, is_suspended: bool
+) -> None:
+    async with actors.run_federation(tmp_path, protection) as (team, _, owners):
+        team.signal("north-3.waits")
+        await team.apply(4, protection)
+        await team.reach("north-3")
+        await team.wait_for_replies(3, list(owners)[1:])
+        if is_suspended:
+            await team.edit(suspend=True)
+        else:
+            owners["north"].halt()
+        await team.wait_for_phase("Suspended" if is_suspended else "Waiting")
+        await team.wait_for_exit("north-3")
+        await team.wait_for_exit("server-1")
+        team.clear("north-3.waits")
+
+        await team.edit(stop=True)
+        await team.wait_for_phase("Stopped")
+
+    assert_model(team, [{name: actors.ROWS[name] for name in owners}] * 2)
+    assert len(team.read_numbers("north-3.began")) == 1

@@ -244,7 +244,8 @@ def restart_at(
     restarts: the earlier restarts.
     number: the current round.
     """
-    if died.finished is not None or training.spec.suspend or training.must_stop:
+    is_halted = (training.spec.suspend or training.must_stop) and not training.owes_model
+    if died.finished is not None or is_halted:
         return None
     if died.refused:
         return died_at + backoff.seconds(died.refused - 1, REFUSED_SECONDS, LONGEST_DELAY_SECONDS)

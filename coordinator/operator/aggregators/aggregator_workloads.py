@@ -149,7 +149,9 @@ class Workloads:
         if process is not None and process.gone and process.terminating is not None:
             # If it was stopped because the app is not accepted, the training has already started.
             is_halted = process.suspended and isinstance(training.app, snapshot.App)
-            if training.has_ended or training.spec.suspend or is_halted:
+            # One that was started to store the last round is not replaced, so its end must stay known.
+            is_suspended = training.spec.suspend and (process.suspended or not training.spec.stop)
+            if training.has_ended or is_suspended or is_halted:
                 # It has ended, and the status has its end. The record is no longer needed.
                 self.drop(process)
                 process = None

@@ -80,7 +80,9 @@ class AggregatorControl:
         Return whether the training has an aggregator now that the snapshot lacks.
         """
         training = snap.training
-        self._sessions.direct(training.uid, plan.roster, plan.rules, plan.stop)
+        # With a roster that lacks clusters, the aggregator would fail before it gets the order to stop.
+        roster = None if plan.stage is desired.Stage.RESTORING else plan.roster
+        self._sessions.direct(training.uid, roster, plan.rules, plan.stop)
         versions_in_use = self._models_in_use.versions(training.namespace, training.name)
         # An aggregator of 0.12.0 takes a missing keepRounds for 3.
         may_delete = training.spec.model.keep_rounds is not None

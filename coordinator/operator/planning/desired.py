@@ -13,7 +13,7 @@ import json
 from collections.abc import Mapping
 
 from coordinator.aggregator import final_report
-from coordinator.aggregator.rounds import round_rules
+from coordinator.aggregator.rounds import instructions, round_rules
 from coordinator.operator.planning import (
     clients,
     deadlines,
@@ -35,6 +35,8 @@ Reason = reasons.TrainingReason
 
 class Stage(enum.Enum):
     ENDED = "Ended"
+    RESTORING = "Restoring"
+    """The training is stopped, and an aggregator replays its journal without clients. STOPPING follows."""
     STOPPING = "Stopping"
     SUSPENDED = "Suspended"
     NOT_ACCEPTED = "NotAccepted"
@@ -50,7 +52,7 @@ _ASSIGNING_STAGES = ACTIVE | {Stage.WAITING, Stage.STOPPING}
 """Stages in which clusters have assignments. When a training is stopped, its aggregator ends the clients.
 """
 
-_HALTED_STAGES = frozenset({Stage.SUSPENDED, Stage.NOT_ACCEPTED})
+_HALTED_STAGES = frozenset({Stage.SUSPENDED, Stage.NOT_ACCEPTED, Stage.RESTORING})
 """Stages in which the assignments of a started training stay on hold, so that clients keep their state."""
 
 
@@ -99,7 +101,7 @@ class DesiredState:
 
     @property
     def aggregator_wanted(self) -> bool:
-        return self.stage in ACTIVE
+        return self.stage in ACTIVE or self.stage is Stage.RESTORING
 
     @functools.cached_property
     def cluster_names(self) -> frozenset[str]:
@@ -122,13 +124,17 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
     if stage is Stage.ENDED and failure is None and not succeeded and (overdue := snap.training.overdue):
         failure = last_message.describe_failure(snap, final_report.build(overdue.reason, overdue.message))
     obstacle = obstacles.find(snap, memberships, has_quorum=quorum.is_reached) if stage in ACTIVE else None
+    if stage is Stage.RESTORING:
+        obstacle = obstacles.find(snap, (), has_quorum=True)
     timers = (grace_ends if stage is Stage.WAITING else None, obstacle.shown_at if obstacle else None)
     settings = clients.resolve(snap)
     # most clusters of a training have the same assignment
     assignment = functools.cache(functools.partial(_build_stage_assignment, snap, stage))
     assigned = {
         membership.cluster: assignment(
-            settings.assigned[membership.cluster], membership.is_queued, _lacks_permission(membership)
+            settings.assigned[membership.cluster],
+            membership.is_queued or _stays_on_hold(snap, stage, membership),
+            _lacks_permission(membership),
         )
         for membership in memberships
         if assigns_clusters and (membership.assigned or _keeps_saved_state(snap, stage, membership))
@@ -205,6 +211,8 @@ def _decide_stage(
     finished = aggregator.progress.finished
     if training.has_ended or failure is not None or (finished is not None and finished.succeeded):
         return Stage.ENDED
+    if training.owes_model and _must_replay(aggregator):
+        return Stage.RESTORING
     if training.must_stop:
         is_running = aggregator.started and aggregator.exit is None and finished is None
         return Stage.STOPPING if is_running else Stage.ENDED
@@ -219,6 +227,36 @@ def _decide_stage(
     if grace_ends is not None and snap.now < grace_ends:
         return Stage.WAITING
     return Stage.STARTING
+
+
+_BEFORE_THE_LAST_ROUND = frozenset(
+    {Reason.FETCHING_PACKAGES, Reason.UNPACKING_PACKAGES, Reason.RESUMING, Reason.STORAGE_FULL}
+)
+
+
+def _must_replay(aggregator: snapshot.Aggregator) -> bool:
+    """Return whether no aggregator has the last finished round in its memory, but one may still reach it.
+
+    An aggregator that is stopped earlier stores the model of the round that its replay has reached.
+    """
+    progress = aggregator.progress
+    if progress.finished is not None:
+        return progress.finished.outcome is final_report.Outcome.PAUSED
+    if aggregator.exit is not None:
+        return False
+    if not aggregator.started or aggregator.recovering is not None or not (progress.round or progress.phase):
+        return True
+    is_waiting = progress.phase == instructions.Phase.WAITING_FOR_CLIENTS
+    # Its first report has no message, because it precedes the one that says that it is resuming.
+    return is_waiting and (not progress.message or progress.reason in _BEFORE_THE_LAST_ROUND)
+
+
+def _stays_on_hold(snap: snapshot.Snapshot, stage: Stage, membership: selection.Membership) -> bool:
+    """Return whether a cluster would only start its client for the end of a halted training."""
+    if stage is not Stage.STOPPING or not snap.training.owes_model:
+        return False
+    report = snap.reports.get(membership.cluster)
+    return report is None or report.state != AssignmentState.RUNNING
 
 
 def may_have_client_state(snap: snapshot.Snapshot) -> bool:
@@ -288,12 +326,12 @@ def _build_stage_assignment(
     snap: snapshot.Snapshot,
     stage: Stage,
     client: client_settings.Settings,
-    lacks_slot: bool,
+    is_held: bool,
     lacks_permission: bool,
 ) -> assignments.Assignment:
     is_halted = stage in _HALTED_STAGES or is_paused(snap, stage)
     # Idle clients would keep quota from the training that has preempted their aggregator.
-    on_hold = is_halted or lacks_slot or snap.aggregator.waits_for_quota
+    on_hold = is_halted or is_held or snap.aggregator.waits_for_quota
     ready = not on_hold and not lacks_permission and (stage in ACTIVE or stage is Stage.STOPPING)
     return dataclasses.replace(
         build_assignment(snap.training, client),

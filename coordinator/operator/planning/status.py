@@ -265,7 +265,7 @@ def phase(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Phase:
             return Phase.SUSPENDED
         case desired.Stage.NOT_ACCEPTED:
             return Phase.PENDING
-        case desired.Stage.RUNNING | desired.Stage.STOPPING:
+        case desired.Stage.RUNNING | desired.Stage.RESTORING | desired.Stage.STOPPING:
             return Phase.RUNNING
     if snap.aggregator.started and plan.stage is not desired.Stage.WAITING:
         enough = sum(membership.placed for membership in plan.members) >= snap.training.spec.clusters.minimum
@@ -522,6 +522,11 @@ def _running(snap: snapshot.Snapshot, plan: desired.DesiredState) -> tuple[str, 
                 f"wait.{_still_preparing(plan)}"
             )
             return Reason.STARTING, message
+        case desired.Stage.RESTORING:
+            return (
+                Reason.STOPPING,
+                "spec.stop is true: an aggregator reads the journal, to store the model of the last round.",
+            )
         case desired.Stage.STOPPING if overdue := snap.training.overdue:
             return overdue.reason, overdue.message
         case desired.Stage.STOPPING:
@@ -686,6 +691,7 @@ _FATAL_REASONS = frozenset(
 
 _UNASSIGNED_MESSAGES = {
     desired.Stage.SUSPENDED: "It is asked again when spec.suspend is false.",
+    desired.Stage.RESTORING: "It is not asked, because spec.stop is true.",
     desired.Stage.NOT_ACCEPTED: "It is asked when the training is accepted.",
 }
 """The entry of a cluster that could take part while no cluster has an assignment."""

@@ -181,8 +181,8 @@ def stop(
 
     This sets spec.stop, which cannot be undone. To pause a training instead, use `hanse trainings suspend`.
 
-    A suspended or waiting training cannot store a model, so the command asks first if finished rounds would
-    be lost.
+    A suspended or waiting training stores its last round too, for which it needs no edge. If no model can be
+    stored, such as on a full volume, the command asks first.
 
     Examples:
         # End a training whose model is good enough

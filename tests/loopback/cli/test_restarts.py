@@ -43,7 +43,7 @@ def ended(phase: str, **fields: Any) -> dict[str, Any]:
     return RUNNING | {"phase": phase, "completedAt": THEN, "conditions": [condition]} | fields
 
 
-AGGREGATOR_LOST = ended("Running")["conditions"][0] | {"reason": "AggregatorLost"}
+STORAGE_FULL = ended("Running")["conditions"][0] | {"reason": "StorageFull"}
 
 
 class Tries:
@@ -108,9 +108,9 @@ def test_an_edit_starts_an_ended_training_again_and_keeps_its_log(tries: Tries) 
     ("status", "options", "words"),
     [
         (RUNNING, (), ("is Running in round 3. It is stopped", "--yes")),
-        (RUNNING | {"phase": "Waiting"}, (), ("only its journal has", "trainings delete")),
-        (RUNNING | {"phase": "Suspended"}, ("--yes",), ("only its journal has", "trainings delete")),
-        (RUNNING | {"conditions": [AGGREGATOR_LOST]}, ("--yes",), ("only its journal has",)),
+        (RUNNING | {"phase": "Waiting"}, (), ("is Waiting in round 3. It is stopped", "--yes")),
+        (RUNNING | {"phase": "Suspended"}, (), ("stores the model of its last finished round", "--yes")),
+        (RUNNING | {"conditions": [STORAGE_FULL]}, ("--yes",), ("only its journal has", "trainings delete")),
         (ended("Failed", retry=0), ("--yes",), ("only its journal has", "trainings retry")),
     ],
 )

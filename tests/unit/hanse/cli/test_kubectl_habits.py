@@ -120,12 +120,26 @@ def test_stop_sets_the_field_and_can_be_repeated(hub: ContextTerminal) -> None:
         assert read_stop(hub) is True
 
 
-def test_stop_does_not_discard_the_rounds_of_a_suspended_training_unasked(hub: ContextTerminal) -> None:
+def test_the_deletion_of_a_suspended_training_advises_a_stop_that_needs_no_consent(
+    hub: ContextTerminal,
+) -> None:
     hub.put(training("first", phase="Suspended", suspend=True))
+
+    advice = hub.hanse("trainings", "delete", "first").stderr.partition("first run `hanse ")[2]
+
+    assert hub.hanse(*advice.partition("`")[0].split()).exit_code == 0
+    assert read_stop(hub) is True
+
+
+def test_stop_does_not_discard_rounds_unasked_if_no_model_can_be_stored(hub: ContextTerminal) -> None:
+    stuck = training("first")
+    stuck["status"]["conditions"][0]["reason"] = "StorageFull"
+    hub.put(stuck)
+    assert "trainings stop" not in hub.hanse("trainings", "delete", "first").stderr
 
     refused = hub.hanse("trainings", "stop", "first")
 
-    assert refused.exit_code == 2 and "hanse trainings resume cardiology/first" in refused.stderr
+    assert refused.exit_code == 2 and "hanse trainings describe cardiology/first" in refused.stderr
     assert not read_stop(hub)
     assert hub.hanse("trainings", "stop", "first", "-y").exit_code == 0
     assert read_stop(hub) is True

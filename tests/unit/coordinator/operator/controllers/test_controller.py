@@ -922,10 +922,10 @@ async def test_a_suspension_while_nobody_led_suspends_the_aggregator_that_runs()
 async def test_a_stop_while_nobody_led_still_gives_the_model(phase: str) -> None:
     """The aggregator that runs is heard, told, and has its time to store what it reached."""
     async with succeeded(PLAYED | {"phase": phase}, stop=True) as scene:
-        assert scene.edges.stop is not None
-        assert scene.edges.stop.reason == "StopRequested"
         await asyncio.sleep(aggregator_state.RECONNECT_SECONDS / 2)
         await dials(scene)
+        assert scene.edges.stop is not None
+        assert scene.edges.stop.reason == "StopRequested"
         await asyncio.sleep(aggregator_workloads.STORING_SECONDS / 2)
         assert (AGGREGATOR in scene.runtime.running, (await scene.status())["phase"]) == (True, "Running")
         words = final_report.Finished(

@@ -529,6 +529,42 @@ def test_a_stopped_training_keeps_what_it_reached() -> None:
     assert desired.plan(again).stage is desired.Stage.ENDED
 
 
+def resuming(message: str, reason: str) -> snapshot.Aggregator:
+    progress = dataclasses.replace(BUSY, phase="WaitingForClients", message=message, reason=reason)
+    return dataclasses.replace(UP, progress=progress)
+
+
+PAUSED = final_report.build("SuspendRequested", "Paused.")
+BEFORE_THE_LAST_ROUND = {
+    "none runs": snapshot.Aggregator(),
+    "the last one has paused": dataclasses.replace(UP, progress=dataclasses.replace(BUSY, finished=PAUSED)),
+    "it has not called": snapshot.Aggregator(started=True),
+    "it is restarted": dataclasses.replace(UP, recovering=snapshot.Problem("AggregatorLost", "Lost.")),
+    "its first report": resuming("", ""),
+    "it unpacks": resuming("It unpacks.", "UnpackingPackages"),
+    "it replays": resuming("It repeats.", "Resuming"),
+}
+
+
+@pytest.mark.parametrize("aggregator", BEFORE_THE_LAST_ROUND.values(), ids=BEFORE_THE_LAST_ROUND)
+def test_an_aggregator_gets_the_stop_only_after_its_replay_and_no_client_starts(
+    aggregator: snapshot.Aggregator,
+) -> None:
+    before = scene.rendered(RUNNING)
+    training = scene.training(spec=STOP | {"suspend": True}, status=before)
+    replaying = dataclasses.replace(RUNNING, training=training, aggregator=aggregator, reports={})
+    plan, rendered = desired.plan(replaying), scene.rendered(replaying)
+    assert (plan.aggregator_wanted, plan.stop) == (True, None)
+    assert (rendered["phase"], rendered["round"]["current"]) == ("Running", before["round"]["current"])
+
+    replayed = desired.plan(
+        dataclasses.replace(replaying, aggregator=resuming("It waits.", "AppWaitsForClusters"))
+    )
+    assert replayed.stop is not None and replayed.stop.reason == "StopRequested"
+    for assignments in (plan.assignments, replayed.assignments):
+        assert [assignment.on_hold for assignment in assignments.values()] == [True, True]
+
+
 STOPPED_BEFORE = {
     "while it waits": scene.snap(training=scene.training(spec=STOP)),
     "while it rests": scene.snap(training=scene.training(spec=STOP | {"suspend": True})),
