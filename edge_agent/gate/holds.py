@@ -39,8 +39,8 @@ class Hold:
 NO_DISK = Hold(
     ClusterReason.STORAGE_FULL,
     "nothing leaves the edge because its gate cannot write the audit log or store messages; ask the edge's "
-    "owner to free space on the gate's volume or to check the gate's log. The training then continues "
-    "automatically",
+    "owner to free space on the gate's volume with `hanse audit archive DIR`, or to check the gate's log. "
+    "The training then continues automatically",
     stops_client=True,
 )
 

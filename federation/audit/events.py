@@ -44,7 +44,8 @@ class Kind(enum.StrEnum):
     SENDING: at most this many bytes of a long message are about to leave. A line SENT follows.
     SENT, STOPPED: the gate let a message leave, or kept it back.
     ALLOWED, REFUSED, WAITING: the agent decided about a training, or the gate about an aggregator's evidence.
-    REPAIRED: a writer removed a line that a crash had left incomplete.
+    REPAIRED: a writer removed a line that a crash had left incomplete, or those that the owner had archived.
+        Both share a kind, because a verifier takes a line of an unknown kind for damage.
     KEY_REPLACED: the owner replaced the key of the log (see `handovers`), or the gate's key for masks.
     """
 

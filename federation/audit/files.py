@@ -91,8 +91,9 @@ def segment_name(first_sequence: int) -> str:
 
 def lines(paths: Iterable[pathlib.Path]) -> Iterator[bytes]:
     """Yield the files' lines with their line breaks. An overlong line comes in parts. Raises: OSError."""
-    with contextlib.ExitStack() as stack:
-        for file in [stack.enter_context(path.open("rb")) for path in paths]:  # before rotation removes one
+    for path in paths:  # one at a time, because a log can have more files than a process may open
+        with contextlib.ExitStack() as stack:
+            file = stack.enter_context(path.open("rb"))
             # A shell may have saved an exported log with a byte order mark.
             is_wide = file.peek(2)[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
             text = stack.enter_context(

@@ -84,7 +84,7 @@ def verify(
         if entry is None or (fault := _fault(entry, key)):
             invalid_lines += 1
             sequence = report.last.sequence + invalid_lines
-            if entry and not report.first:  # rotation may have removed the lines before it
+            if entry and not report.first:  # the lines before it may be archived
                 sequence = entry.position.sequence
             report.findings.append(_changed(sequence, fault if entry else "cannot be read"))
             continue

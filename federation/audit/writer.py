@@ -2,6 +2,8 @@
 
 A writer locks the head's file and continues after the latest line that it knows: from the log, from the
 head's file or from its memory. So lines that were cut off remain a gap in the chain.
+
+Only the owner removes lines, after they are archived. Each line states the first one that the log has kept.
 """
 
 from __future__ import annotations
@@ -20,8 +22,8 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 from federation.audit import events, files, handovers
 from federation.system import durable, strict_paths
 
-MAXIMUM_BYTES = 256 * 1024 * 1024
-_SEGMENTS = 16
+SEGMENT_BYTES = 16 * 1024 * 1024
+_ADVICE_IF_FULL = "run `hanse audit archive DIR`, or add space to its disk"
 
 
 class AuditError(Exception):
@@ -31,7 +33,7 @@ class AuditError(Exception):
 class AuditLog:
     """The log in a state directory. Creating the object opens nothing, and it needs no closing.
 
-    maximum_bytes: of all files. When they are full, the oldest sixteenth is removed.
+    segment_bytes: of one file.
     """
 
     def __init__(
@@ -39,14 +41,14 @@ class AuditLog:
         state_directory: pathlib.Path,
         cluster: str,
         *,
-        maximum_bytes: int = MAXIMUM_BYTES,
+        segment_bytes: int = SEGMENT_BYTES,
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._directory = state_directory / files.DIRECTORY
         self._key_path = state_directory / files.PRIVATE_KEY
         self._next_key_path = state_directory / files.NEXT_KEY
         self._cluster = cluster
-        self._segment_bytes = maximum_bytes // _SEGMENTS
+        self._segment_bytes = segment_bytes
         self._clock = clock
         self._key: ed25519.Ed25519PrivateKey | None = None
         self._position = events.Position()
@@ -82,25 +84,54 @@ class AuditLog:
         self.sync()
         return _public_pem(next_key).decode()
 
+    def remove_archived(self, archived: events.Position) -> int:
+        """Remove the files whose lines all precede this one, even on a full disk. Return their bytes.
+
+        Raises: AuditError, also if the log does not contain that line.
+        """
+        with self._locked() as head_descriptor:
+            segments = files.segments(self._directory)
+            entry = events.from_line(next(files.lines_after(segments, archived.sequence - 1), b""))
+            if entry is None or entry.position.fingerprint != archived.fingerprint:
+                raise AuditError(f"the audit log does not contain the archive's line {archived.sequence}")
+            *old_segments, first_kept = (path for path in segments if int(path.stem) <= archived.sequence)
+            if not old_segments:
+                return 0
+            torn_bytes = self._catch_up(head_descriptor)
+            # The head needs no free space. After a crash, any writer's next line accounts for the removal.
+            self._position = dataclasses.replace(self._position, kept_from=int(first_kept.stem))
+            durable.sync(segments[-1])
+            os.pwrite(head_descriptor, files.format_head(self._position), 0)
+            durable.sync(self._directory / files.HEAD)
+            removed_bytes = sum(segment.stat().st_size for segment in old_segments)
+            for segment in old_segments:
+                segment.unlink()
+            self._repair(torn_bytes)
+            message = f"the owner has archived and removed the lines before {self._position.kept_from}"
+            self._write(events.Event(events.Kind.REPAIRED, reason="Archived", message=message))
+        self.sync()
+        return removed_bytes
+
     def sync(self) -> None:
         """Wait until this writer's lines are on the disk, and move the head. Raises: AuditError."""
         with self._locked():
             position, end = self._position, self._end
         if end is None:
             return
-        # Other writers need not wait for the disk. One of them may have rotated the file away.
+        # Other writers need not wait for the disk. One of them may have removed the file since.
         with self._explained(), contextlib.suppress(FileNotFoundError):
             durable.sync(end[0])
         with self._locked() as head_descriptor:
-            if position.sequence > _stored_head(head_descriptor).sequence:
-                os.pwrite(head_descriptor, files.format_head(position), 0)
+            head = _stored_head(head_descriptor)
+            if position.sequence > head.sequence:
+                os.pwrite(head_descriptor, files.format_head(_after_removal(position, head)), 0)
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:
         try:
             yield
         except OSError as error:
-            advice = "free or add space on its disk" if durable.is_full(error) else "check its volume"
+            advice = _ADVICE_IF_FULL if durable.is_full(error) else "check its volume"
             raise AuditError(
                 f"the audit log in {self._directory} cannot be written: {error.strerror}; {advice}"
             ) from error
@@ -120,11 +151,12 @@ class AuditLog:
 
     def _catch_up(self, head_descriptor: int) -> int:
         """Find the end of the chain. Return how many bytes of an incomplete line were removed."""
-        segments = files.segments(self._directory)
+        segments, head = files.segments(self._directory), _stored_head(head_descriptor)
         if segments and self._end == (segments[-1], segments[-1].stat().st_size):
+            self._position = _after_removal(self._position, head)
             return 0
         self._key = None  # another writer may have replaced it
-        positions = [self._position, _stored_head(head_descriptor)]
+        positions = [self._position, head]
         torn_bytes = 0
         for segment in reversed(segments):  # the last is empty after a crash during rotation
             last_line, removed_bytes = _trim(segment)
@@ -132,7 +164,7 @@ class AuditLog:
             if (entry := events.from_line(last_line)) and entry.is_intact:
                 positions.append(entry.position)
                 break
-        self._position = max(positions, key=lambda position: position.sequence)
+        self._position = _after_removal(max(positions, key=lambda position: position.sequence), head)
         self._end = (segments[-1], segments[-1].stat().st_size) if segments else None
         return torn_bytes
 
@@ -148,16 +180,8 @@ class AuditLog:
         if self._end is None or (self._end[1] and self._end[1] + len(line) > self._segment_bytes):
             self._end = self._start_segment()
         segment, size = self._end
-        segments = [] if size else files.segments(self._directory)
-        expired = segments[:-_SEGMENTS]
-        if expired:
-            previous = dataclasses.replace(self._position, kept_from=int(segments[-_SEGMENTS].stem))
-            line, position = events.to_line(event, self._cluster, now, previous, key)
         _append(segment, size, line)
         self._position, self._end = position, (segment, size + len(line))
-        for old_segment in expired:
-            durable.sync(segment)  # the line that accounts for the removal comes first
-            old_segment.unlink()
 
     def _start_segment(self) -> tuple[pathlib.Path, int]:
         if self._end is not None:
@@ -206,6 +230,11 @@ def _public_pem(key: ed25519.Ed25519PrivateKey) -> bytes:
     return key.public_key().public_bytes(
         serialization.Encoding.PEM, serialization.PublicFormat.SubjectPublicKeyInfo
     )
+
+
+def _after_removal(position: events.Position, head: events.Position) -> events.Position:
+    """Return the position with the first kept line that the head states, if that is a later one."""
+    return dataclasses.replace(position, kept_from=max(position.kept_from, head.kept_from))
 
 
 def _stored_head(descriptor: int) -> events.Position:

@@ -24,6 +24,7 @@ from hanse import pods
 from hanse.api_server import access_control
 from hanse.doctor import findings, probes, requirements
 from hanse.doctor.installations import Installation
+from hanse.edge.membership import storage_classes
 from hanse.installed import bundled
 
 Findings = AsyncIterator[findings.Finding]
@@ -225,7 +226,7 @@ async def find_storage_class(installation: Installation, setting: str) -> tuple[
         entry["metadata"]["name"]: entry["metadata"].get("annotations") or {}
         for entry in (await installation.api.list("StorageClass")).items
     }
-    mark = "storageclass.kubernetes.io/is-default-class"
+    mark = storage_classes.DEFAULT_MARK
     default = next((name for name, annotations in classes.items() if annotations.get(mark) == "true"), "")
     chosen = str(await installation.setting(setting, default))
     return chosen, list(classes)

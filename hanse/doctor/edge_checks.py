@@ -66,10 +66,12 @@ async def _gate(edge: Installation) -> Findings:
         yield findings.failed("the agent's pod has no gate", edge.side.repair)
         return
     if not any(mount["mountPath"].endswith("/claim") for mount in gate.get("volumeMounts") or ()):
-        yield findings.warning(
-            "it has no PVC, so the audit log is lost with the agent's pod",
-            "run `hanse join --apply --client-state claim --storage-class NAME`",
-        )
+        step = "run `hanse join --apply --client-state claim --storage-class NAME`"
+        if await edge.setting("client_state") == edge_manifests.ClientState.POD:
+            yield findings.warning("it has no PVC, so the audit log is lost with the agent's pod", step)
+        else:
+            claim = edge.kubectl(f"describe pvc {name}")
+            yield findings.failed("it has no PVC, so trainings wait", f"fix what {claim} shows, or {step}")
     report = await probes.program(edge)
     if not report["listens"]:
         log = edge.kubectl(f"logs deployment/{edge_manifests.AGENT} -c gate --tail 20")
@@ -79,7 +81,7 @@ async def _gate(edge: Installation) -> Findings:
     if "disk" in report and (free_bytes := report["disk"]["free"]) < LOW_DISK_BYTES:
         yield findings.warning(
             f"its volume has {free_bytes // 2**20} MiB left; when it is full, the gate sends nothing",
-            f"enlarge the PVC with {edge.kubectl(f'edit pvc {name}')}",
+            f"run `hanse audit archive DIR`, or enlarge the PVC with {edge.kubectl(f'edit pvc {name}')}",
         )
     yield findings.ok("it accepts connections, and its audit log is on a volume with free space")
 

@@ -36,7 +36,7 @@ spec:
           for: 5m
           labels: {severity: warning}
           annotations:
-            summary: "The audit log removes its oldest lines when it is full. Archive them with `hanse audit show -o json`."
+            summary: "The audit log is filling its volume, and then nothing leaves the edge. Run `hanse audit archive DIR`."
             runbook: docs/reference/details/alerts.md#hanseauditlognearlyfull
         - alert: HanseAuditVolumeNearlyFull
           expr: hanse_edge_gate_free_bytes < 64 * 1024 * 1024

@@ -29,6 +29,7 @@ def find_shortage(at: machine_paths.MachinePaths) -> tuple[str, str] | None:
         return None
     return (
         f"the disk of {at.state} is full",
-        f"free or add space. `du -s{' --inodes' if lacks_files else 'h'} "
+        "free or add space. `hanse audit archive DIR` moves old lines of the audit log to another disk, and "
+        f"`du -s{' --inodes' if lacks_files else 'h'} "
         f"{at.agent.clients}/*` shows what each training keeps until it is deleted on the hub",
     )

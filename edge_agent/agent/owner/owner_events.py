@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from edge_agent.agent.owner import owner_metrics, owner_objects, owner_webhook
 from federation.api import approvals, dataset_privacy, meta, sentences
 from federation.api.text import untrusted_text
-from federation.audit import events, files, writer
+from federation.audit import events, files
 from federation.kube import client, errors
 from federation.telemetry import logs
 from federation.telemetry.metrics import Sample
@@ -133,8 +133,9 @@ class OwnerEvents:
             if is_stop and len(self._unreported_stops) < MOST_PER_REASON:
                 self._unreported_stops[event.dataset, event.training, event.reason] = None
         segments = files.segments(directory) if directory.is_dir() else []
-        self._log_fill = sum(path.stat().st_size for path in segments) / writer.MAXIMUM_BYTES
+        log_bytes = sum(path.stat().st_size for path in segments)
         self._free_bytes = shutil.disk_usage(self._directory).free
+        self._log_fill = log_bytes / max(1, log_bytes + self._free_bytes)
 
     def _samples(self, owner_state: OwnerState) -> Iterator[Sample]:
         for policy in owner_state.owned.policies:
@@ -183,14 +184,15 @@ class OwnerEvents:
         for policy in owned.policies[:1]:  # the log's status is in the policies
             if self._log_fill >= NEARLY_FULL_SHARE:
                 message = (
-                    f"the audit log is {self._log_fill:.0%} full, and at 100% its oldest lines are removed; "
-                    "archive them with `hanse audit show -o json --after LINE`"
+                    f"the audit log takes {self._log_fill:.0%} of the space that its volume has for it, and "
+                    "at 100% nothing leaves the edge; run `hanse audit archive DIR`"
                 )
                 yield _Notice(policy, _Reason.AUDIT_LOG_NEARLY_FULL, "size", message)
             if self._free_bytes is not None and self._free_bytes < LOW_FREE_BYTES:
                 message = (
                     f"the volume of the audit log has {sentences.size(self._free_bytes)} free, and nothing "
-                    "leaves the edge when it is full; enlarge the PVC hanse-gate"
+                    "leaves the edge when it is full; run `hanse audit archive DIR`, or enlarge the PVC "
+                    "hanse-gate"
                 )
                 yield _Notice(policy, _Reason.AUDIT_LOG_NEARLY_FULL, "volume", message)
 

@@ -26,7 +26,7 @@ BUDGET_LEFT = Metric(
 LOG_FILL = Metric(
     "hanse_edge_audit_log_fill_ratio",
     Kind.GAUGE,
-    "The audit log's size, as a share of the size at which its oldest lines are removed.",
+    "The audit log's size, as a share of the size at which its volume is full.",
 )
 FREE_BYTES = Metric("hanse_edge_gate_free_bytes", Kind.GAUGE, "Free space on the volume of the audit log.")
 

@@ -71,6 +71,8 @@ class Owner:
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
         self._gate_key: str | None = None
+        self.audit_storage = ""
+        """Whether the audit log outlives the agent's pod, and if not, why."""
         self._ready = asyncio.Event()
         self._changed = asyncio.Event()
         self._statuses_stale = asyncio.Event()
@@ -134,7 +136,7 @@ class Owner:
             self._buckets.run(self._changed.set),
         )
 
-    async def follow_audit_log(self, gate_state_directory: pathlib.Path, storage: str) -> None:
+    async def follow_audit_log(self, gate_state_directory: pathlib.Path) -> None:
         """Publish the log's end and the gate's key in the policies' statuses until cancelled."""
         while True:
             try:
@@ -144,10 +146,10 @@ class Owner:
                     self._statuses_stale.set()
             except OSError as error:
                 _log.warning("key of the gate not read", error=str(error))
-            await self.read_audit_head(gate_state_directory, storage)
+            await self.read_audit_head(gate_state_directory)
             await asyncio.sleep(AUDIT_SECONDS)
 
-    async def read_audit_head(self, gate_state_directory: pathlib.Path, storage: str) -> None:
+    async def read_audit_head(self, gate_state_directory: pathlib.Path) -> None:
         try:
             head = await asyncio.to_thread(audit_files.head, gate_state_directory)
             end = (
@@ -155,7 +157,7 @@ class Owner:
                 if head is None
                 else {"sequence": head.sequence, "head": head.digest, "publicKey": head.public_key}
             )
-            audit = policies.AuditStatus.model_validate({**end, "storage": storage})
+            audit = policies.AuditStatus.model_validate({**end, "storage": self.audit_storage})
         except (OSError, ValueError) as error:
             _log.warning("end of the audit log not read", error=str(error))
             return

@@ -104,7 +104,10 @@ class MachineBackend(process_backend.ProcessBackend):
         if self.disk_problem and not isinstance(decided, decision.Refused):
             if isinstance(decided, decision.Waiting):
                 return decided
-            why = "this machine's disk is full; its owner finds the next step with `hanse doctor`"
+            why = (
+                "this machine's disk is full; its owner finds the next step with `hanse doctor`, such as "
+                "`hanse audit archive DIR`"
+            )
             return decision.Waiting(reasons.ClusterReason.STORAGE_FULL, decided.rule, None, why)
         is_waiting = isinstance(decided, decision.Waiting)
         return self.capabilities.restrict(assignment, decided, eventual() if is_waiting else decided)

@@ -243,7 +243,11 @@ async def _run(
         patient, kubernetes.namespace, kubernetes.pod, claims
     )
     await lost_agents.remove(api, kubernetes.namespace, kubernetes.pod)
-    storage = backend.gate_storage_problem or "the audit log is on a volume that outlives the agent's pod"
+
+    def show_storage(problem: str) -> None:
+        owner.audit_storage = problem or "the audit log is on a volume that outlives the agent's pod"
+
+    show_storage(backend.gate_storage_problem)
     gate = gate_config.GateConfig(
         cluster=config.cluster,
         routes_directory=paths.routes,
@@ -284,7 +288,12 @@ async def _run(
             *([] if packages is None else [packages.run()]),
             budget_backup.keep(api, kubernetes.namespace, backend.witnessed_budgets),
             kept_logs.run(api, kubernetes.namespace),
-            owner.follow_audit_log(paths.gate_state, storage),
+            owner.follow_audit_log(paths.gate_state),
+            *(
+                [gate_claim.keep_trying(api, kubernetes.namespace, kubernetes.pod, claims, show_storage)]
+                if backend.gate_storage_problem
+                else []
+            ),
             membership.take_part(
                 config,
                 backend,
@@ -309,7 +318,7 @@ async def _run(
     finally:
         if leaving.is_set():
             backend.gate.prune(lambda _: False)  # the claim stays, and must not keep models or replies
-            await owner.read_audit_head(paths.gate_state, storage)
+            await owner.read_audit_head(paths.gate_state)
             await tasks.at_most(departure.API_TIMEOUT_SECONDS, owner.report_leaving())
         await runtime.close(0)
         await fetching.close(0)

@@ -1,4 +1,4 @@
-"""`hanse audit`: shows and verifies the audit log of an edge."""
+"""`hanse audit`: shows, verifies and archives the audit log of an edge."""
 
 from __future__ import annotations
 
@@ -11,16 +11,17 @@ from typing import Annotated, Any
 
 import typer
 
+from federation.api import sentences
 from federation.audit import events, verification
 from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.display import tables
-from hanse.edge.audit import audit_logs, audit_reports, audit_sources
+from hanse.edge.audit import archives, audit_logs, audit_reports, audit_sources
 from hanse.edge.membership import edge_manifests
 from hanse.session.errors import Refused
 
 app = groups.group(
     "audit",
-    "Show, verify and report on an edge's audit log.",
+    "Show, verify, archive and report on an edge's audit log.",
     {"See what has left your edge": "hanse audit show"},
 )
 
@@ -155,6 +156,35 @@ def verify(
         raise typer.Exit(output.FAILED)
     if not head and sources[0].published_head is None:
         output.note("no published head was compared; to rule out a cut or replaced log, add --head and --key")
+
+
+@app.command("archive", connects=True)
+def archive(
+    directory: Annotated[
+        Path, typer.Argument(metavar="DIR", help="A new directory, or the archive of an earlier run.")
+    ],
+    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    form: output.Form = output.Output.TEXT,
+) -> None:
+    """Move old lines of the log into a directory, to free disk space.
+
+    The command verifies the log and copies its lines. It then removes them from the edge, except for the
+    newest file. `hanse audit show`, `verify` and `report` read the directory.
+
+    Examples:
+        # Free the gate's volume
+        hanse audit archive zurich-audit --context zurich
+    """
+    archived = archives.archive(options.session(), namespace, directory)
+    head = f"{archived.head.sequence}:sha256:{archived.head.fingerprint}"
+    freed = f"freed {sentences.size(archived.removed_bytes)} on the edge"
+    if not archived.removed_bytes:
+        freed = "the edge has no old file to remove, so enlarge its volume if that is full"
+    output.result(
+        form,
+        f"{directory} has the lines up to {archived.head.sequence}; {freed}; head {head}",
+        {"directory": str(directory), "head": head, "removedBytes": archived.removed_bytes},
+    )
 
 
 @app.command("report", connects=True)

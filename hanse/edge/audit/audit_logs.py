@@ -97,8 +97,8 @@ def _verify(
             raise Failed(f"{source.title} has no audit lines")
         if (oldest := min((head.sequence for head in heads), default=report.first)) < report.first:
             raise Failed(
-                f"the head at line {oldest} proves nothing, because the log of {source.title} was rotated "
-                f"and begins at line {report.first}; use a later head, or an archive"
+                f"the head at line {oldest} proves nothing, because the log of {source.title} "
+                f"now begins at line {report.first}; use a later head, or an archive"
             )
     if report.has_torn_end:
         session.note(f"the last line of {source.title} is incomplete, as during a write or after a crash")

@@ -390,12 +390,16 @@ AGENT_POD = "hanse-agent-1"
 
 async def agent_pod(cluster: Cluster, agent: Agent, **annotations: str) -> None:
     agent.kubernetes = agent.kubernetes.model_copy(update={"pod": AGENT_POD})
+    mount = {"name": "gate-claim", "mountPath": "/var/lib/hanse-gate/claim"}
     await cluster.api.apply(
         {
             "apiVersion": "v1",
             "kind": "Pod",
             "metadata": {"name": AGENT_POD, "namespace": cluster.namespace, "annotations": annotations},
-            "spec": {"containers": [{"name": "agent", "image": "agent:1"}]},
+            "spec": {
+                "containers": [{"name": "agent", "image": "agent:1", "volumeMounts": [mount]}],
+                "volumes": [{"name": "gate-claim", "persistentVolumeClaim": {"claimName": "hanse-gate"}}],
+            },
         }
     )
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import datetime as dt
 import pathlib
+import shutil
 
 import aiohttp
 import pytest
@@ -50,7 +51,7 @@ async def test_the_owner_is_told_once_an_hour_what_needs_attention(
             await teller.update()
         assert await reasons() == ["ApprovalNeeded", "BudgetLow", "ReplyStopped"]
         with (tmp_path / files.DIRECTORY / files.segment_name(0)).open("wb") as sparse:
-            sparse.truncate(writer.MAXIMUM_BYTES)
+            sparse.truncate(9 * shutil.disk_usage(tmp_path).free)
         now += owner_events.REPEAT_AFTER
         teller.report_copy(hub_link.HAS_COPY)
         await teller.update()

@@ -32,7 +32,7 @@ def is_kept(resource: dict[str, Any]) -> bool:
 class AgentDeployment:
     def __init__(self, cluster: kubernetes_edge.Cluster, agent_api: client.Client) -> None:
         self.cluster, self.api, self.namespace = cluster, cluster.api, cluster.namespace
-        self._agent_api = agent_api
+        self.agent_api = agent_api
         self._pod_count = 0
 
     async def install(self, *, with_gate: bool = True) -> None:
@@ -56,7 +56,7 @@ class AgentDeployment:
             if storage_class is None
             else state_claims.ClaimSettings(self.namespace, "1Gi", storage_class)
         )
-        return await gate_claim.attach(self._agent_api, self.namespace, pod, claims)
+        return await gate_claim.attach(self.agent_api, self.namespace, pod, claims)
 
     async def end_trial(self, phase: str) -> dict[str, Any]:
         """End the trial's pod as its kubelet would, and return it."""
@@ -94,17 +94,41 @@ async def edge(
 
 
 @pytest.mark.parametrize(
-    ("storage_class", "cause"),
-    [(None, "--client-state pod"), ("", "no default StorageClass"), ("misspelt", "cannot be mounted")],
+    ("storage_class", "effect", "cause"),
+    [
+        (None, "the audit log", "--client-state pod"),
+        ("", "trainings wait", "no default StorageClass"),
+        ("misspelt", "trainings wait", "cannot be mounted"),
+    ],
 )
-async def test_without_storage_the_agent_runs_and_says_what_is_lost(
-    edge: AgentDeployment, monkeypatch: pytest.MonkeyPatch, storage_class: str | None, cause: str
+async def test_without_storage_the_agent_runs_and_says_what_follows(
+    edge: AgentDeployment, monkeypatch: pytest.MonkeyPatch, storage_class: str | None, effect: str, cause: str
 ) -> None:
     monkeypatch.setattr(gate_claim, "WAIT_SECONDS", 1)
     before = await edge.pod_spec()
     problem = await edge.start(storage_class)
-    assert problem.startswith("the audit log") and cause in problem and "--storage-class NAME" in problem
+    assert problem.startswith(effect) and cause in problem and "--storage-class NAME" in problem
     assert await edge.pod_spec() == before
+
+
+async def test_a_claim_that_gets_its_class_later_is_added_by_the_running_agent(
+    edge: AgentDeployment, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(gate_claim, "FIRST_RETRY_SECONDS", 0.1)
+    monkeypatch.setattr(gate_claim, "LONGEST_RETRY_SECONDS", 0.1)
+    before, problems = await edge.pod_spec(), [await edge.start("")]
+    claims = state_claims.ClaimSettings(edge.namespace, "1Gi", "")
+    trying = asyncio.create_task(
+        gate_claim.keep_trying(edge.agent_api, edge.namespace, "agent-1", claims, problems.append)
+    )
+    await waiting.until_async(lambda: len(problems) > 2)
+    await edge.api.patch(*CLAIM, edge.namespace, {"spec": {"storageClassName": "late"}})  # as Kubernetes does
+    await edge.end_trial("Failed")
+    await waiting.until_async(lambda: "could not write" in problems[-1])
+    await edge.end_trial("Succeeded")
+    await edge.cluster.until("Deployment", lambda agent: agent["spec"]["template"]["spec"] != before)
+    assert trying.cancel()
+    assert await edge.start("") == ""
 
 
 async def test_a_class_that_waits_for_a_pod_replaces_a_claim_without_a_volume(edge: AgentDeployment) -> None:

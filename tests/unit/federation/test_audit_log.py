@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import concurrent.futures
+import errno
 import hashlib
 import json
 import pathlib
@@ -14,6 +15,7 @@ import sys
 import pytest
 
 from federation.audit import events, files, verification, writer
+from tests.fakes import system_calls
 
 SENT = events.Event(
     events.Kind.SENT,
@@ -98,7 +100,7 @@ def test_any_text_gives_one_line_of_limited_length(tmp_path):
 
 def test_writers_that_append_at_once_make_one_chain(tmp_path):
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda _: write(tmp_path, 30, maximum_bytes=320_000), range(4)))
+        list(pool.map(lambda _: write(tmp_path, 30, segment_bytes=20_000), range(4)))
     assert files.head(tmp_path).sequence == len(lines_of(tmp_path)) == 120
     assert findings(tmp_path) == []
 
@@ -159,13 +161,42 @@ def test_a_line_torn_by_a_crash_is_no_damage_and_its_removal_is_recorded(tmp_pat
     assert findings(tmp_path) == []
 
 
-def test_rotation_keeps_the_limit_and_differs_from_a_removed_file(tmp_path):
-    write(tmp_path, 50, maximum_bytes=48_000)
-    assert 30_000 < sum(map(len, lines_of(tmp_path))) <= 48_000
-    assert findings(tmp_path) == []
+def position_of(state: pathlib.Path, sequence: int) -> events.Position:
+    entries = map(events.from_line, lines_of(state))
+    return next(entry.position for entry in entries if entry.position.sequence == sequence)
+
+
+def test_no_line_is_removed_however_many_files_the_log_has(tmp_path):
+    write(tmp_path, 50, segment_bytes=3_000)
+    assert (len(segments(tmp_path)), len(lines_of(tmp_path)), findings(tmp_path)) == (25, 50, [])
+
+
+def test_only_files_before_the_archived_line_are_removed_and_differ_from_a_lost_file(tmp_path):
+    write(tmp_path, 10, segment_bytes=3_000)
+    log, before = writer.AuditLog(tmp_path, "zurich"), lines_of(tmp_path)
+    with pytest.raises(writer.AuditError, match="does not contain the archive's line 6"):
+        log.remove_archived(events.Position(6, "0" * 64))
+    assert log.remove_archived(position_of(tmp_path, 2)) == 0
+    assert log.remove_archived(position_of(tmp_path, 5)) == len(b"".join(before[:4]))
+    assert (lines_of(tmp_path)[:-1], findings(tmp_path)) == (before[4:], [])
+    assert findings(tmp_path, before[:4] + lines_of(tmp_path)) == []
     segments(tmp_path)[0].unlink()
-    write(tmp_path, 1, maximum_bytes=48_000)
-    assert findings(tmp_path) == ["lines 19 to 20 were removed"]
+    write(tmp_path, 1)
+    assert findings(tmp_path) == ["lines 5 to 6 were removed"]
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_the_next_line_accounts_for_a_removal_that_was_interrupted(tmp_path, monkeypatch, is_restarted):
+    gate = writer.AuditLog(tmp_path, "zurich", segment_bytes=3_000)
+    for _ in range(6):
+        gate.append(SENT)
+    archived = position_of(tmp_path, 6)
+    with monkeypatch.context() as patch:
+        system_calls.fail(patch, "unlink", errno.EIO, lambda path, *_: str(path).endswith("3.jsonl"))
+        with pytest.raises(writer.AuditError):
+            writer.AuditLog(tmp_path, "zurich").remove_archived(archived)
+    (writer.AuditLog(tmp_path, "zurich") if is_restarted else gate).append(SENT)
+    assert (segments(tmp_path)[0].stem, findings(tmp_path)) == ("000000000003", [])
 
 
 def test_a_write_without_room_fails_and_leaves_the_log_whole(tmp_path):

@@ -8,7 +8,7 @@ import pytest
 from typer.testing import CliRunner
 
 from edge_agent.gate import audit_output
-from federation.audit import events, writer
+from federation.audit import events, files, writer
 from hanse.cli import root
 from hanse.edge.audit import audit_logs
 from hanse.results import outcomes
@@ -83,10 +83,11 @@ def test_an_exported_log_is_verified_against_an_earlier_head(encoding):
     assert audit(command, 1).stdout == "export: line 3 was cut off the end\n"
 
 
-def test_a_head_that_rotation_has_removed_proves_nothing():
-    log = writer.AuditLog(pathlib.Path("small"), "oslo", maximum_bytes=20_000)
+def test_a_head_that_was_archived_proves_nothing():
+    log = writer.AuditLog(pathlib.Path("small"), "oslo", segment_bytes=1250)
     for _ in range(20):
         log.append(events.Event(events.Kind.SENT))
+    log.remove_archived(files.head(pathlib.Path("small")).position)
     audit("verify small")
     assert "proves nothing" in audit(f"verify small --head 1:{'0' * 64}", 1).stderr
 
@@ -138,7 +139,7 @@ def test_a_later_piece_of_an_archive_verifies_alone(live_log):
 
 
 def test_a_follower_and_the_gates_output_get_each_line_once_while_files_rotate(live_log):
-    log, printed = writer.AuditLog(STATE, "zurich", maximum_bytes=16 * 3000), io.BytesIO()
+    log, printed = writer.AuditLog(STATE, "zurich", segment_bytes=3000), io.BytesIO()
     followed = audit_logs.follow(Session(), str(STATE), "", "hanse", after=3, poll_seconds=0)
     output = audit_output.AuditOutput(STATE, printed)
     for number in range(4, 12):
