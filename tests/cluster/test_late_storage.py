@@ -28,9 +28,7 @@ def clusters(machine: choose.Machine, kubectl: Path) -> Iterator[Clusters]:
     yield from federations.federated("storage", (EDGE,), kubectl, joins=False)
 
 
-def test_an_edge_trains_once_it_has_a_storage_class(
-    clusters: Clusters, tmp_path: Path
-) -> None:
+def test_an_edge_trains_once_it_has_a_storage_class(clusters: Clusters, tmp_path: Path) -> None:
     clusters.kubectl(EDGE, "annotate", "storageclass", objects.STORAGE_CLASS, f"{DEFAULT}-")
     create = ("token", "create", "--cluster", EDGE, "--hub", clusters.door, "--approve", "-o", "json")
     token = json.loads(hanse(*create, kubeconfig=clusters.lab.kubeconfig(HUB)))
