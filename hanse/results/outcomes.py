@@ -127,6 +127,10 @@ class Outcome:
     def cluster_statuses(self) -> list[training_api.ClusterStatus]:
         return [training_api.ClusterStatus.model_validate(cluster) for cluster in self.clusters]
 
+    def fail(self, reason: str, message: str) -> None:
+        """Turn a completed training into a failed simulation, for a cause that only a simulation can know."""
+        self.state, self.reason, self.message = TrainingPhase.FAILED, reason, message
+
     def to_json(self) -> str:
         return json_text.indented(asdict(self))
 

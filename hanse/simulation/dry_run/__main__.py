@@ -111,7 +111,7 @@ class Federation:
         return nodes
 
     def evaluate(self, message: Message) -> dict[str, float]:
-        """Return the exact metrics of all edges, weighted by their examples."""
+        """Return the exact metrics, weighted by the examples of the edges that report each."""
         names = {
             metric.name for _, data in private.protections(self._plan) for metric in data.privacy.metrics
         }
@@ -126,17 +126,20 @@ class Federation:
             for node in self._nodes
         ]
         self._instances.check()
-        weights = [answer.claimed_examples or 1 for answer in answers]
-        reported = names.intersection(*(answer.metrics for answer in answers))
+        reported = {name for answer in answers for name in answer.metrics}
         if not reported:
             raise SimulationError(
                 f"the app reports none of spec.privacy.metrics ({', '.join(sorted(names))}); list its own in "
                 f'{private.FILE}, as in {{unit: Record, metrics: [{{name: error, maximum: "10"}}]}}'
             )
-        return {
-            name: float(np.average([answer.metrics[name] for answer in answers], weights=weights))
-            for name in sorted(reported)
-        }
+        averages = {}
+        for name in sorted(reported):
+            reporting = [answer for answer in answers if name in answer.metrics]
+            weights = [answer.claimed_examples or 1 for answer in reporting]
+            averages[name] = float(
+                np.average([answer.metrics[name] for answer in reporting], weights=weights)
+            )
+        return averages
 
     def _edge(self, node: int, epsilon: float | None, directory: Path) -> edges.Edge:
         edge, offer = self._nodes[node]

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping
 from flwr.app import Message, RecordDict
 from flwr.serverapp import Grid
 
+from coordinator.aggregator.updates import consistency
 from federation.flower import host, messages
 from hanse.simulation.dry_run import edges
 
@@ -57,7 +58,8 @@ class DirectGrid(Grid):
         return [self._replies.pop(message_id) for message_id in wanted if message_id in self._replies]
 
     def send_and_receive(self, messages: Iterable[Message], *, timeout: float | None = None) -> list[Message]:
-        return self.pull_messages(self.push_messages(messages))
+        # Flower's strategies stop if one edge lacks a metric, which an aggregator tolerates.
+        return consistency.with_all_metrics(self.pull_messages(self.push_messages(messages)))
 
     def _deliver(self, message: Message) -> str:
         message_id = uuid.uuid4().hex

@@ -28,7 +28,7 @@ from typing import Any
 from federation import gate_key
 from federation.api import ending_words, sentences, training_ending
 from federation.api import training as training_api
-from federation.api.reasons import TrainingPhase
+from federation.api.reasons import ClusterReason, TrainingPhase
 from federation.api.training import read_status
 from federation.apps import environment as app_environment
 from federation.models import round_history, training_status
@@ -268,6 +268,8 @@ class Simulation:
             try:
                 outcome = await self._run(state, logs, janitor)
                 outcome.privacy = private.report(self._plan, state, logs)
+                if outcome.succeeded and (failure := private.describe_failed_copies(self._plan, state)):
+                    outcome.fail(ClusterReason.CLIENT_APP_FAILED, failure)
             finally:
                 dataset_writes.finish(state)
                 self._take_interim_model()

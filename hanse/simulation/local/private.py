@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import collections
 import contextlib
 import dataclasses
 import json
@@ -24,6 +25,7 @@ from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.audit import events as audit_events
 from federation.audit import files as audit_files
+from federation.audit import privacy_records
 from federation.runtime import processes as runtime_processes
 from federation.system import interpreter
 from federation.telemetry import log_reasons
@@ -225,12 +227,41 @@ def report(plan: scenario.Scenario, state: Path, logs: Path) -> dict[str, Any]:
     return {"budgets": budgets, "meaning": meaning, "noise": noise}
 
 
-def _add_trainer(protection: budget.Protection, gate_state: Path) -> budget.Protection:
-    """Return the protection with the divisor of a trainer, if the gate's audit log has one's reply."""
+def describe_failed_copies(plan: scenario.Scenario, state: Path) -> str:
+    """Return why the run has no result if most copies failed to train or to evaluate; otherwise "".
+
+    A gate counts a failed copy as no change, and hides that from the hub. So the training itself completes.
+    """
+    asked, failed = collections.Counter[str](), collections.Counter[str]()
+    for edge, protection in protections(plan):
+        for event in _read_audit(state / "edges" / edge / "state" / "gate"):
+            record = privacy_records.from_details(event.details)
+            if record is not None and record.cost:  # no copy is asked for a reply without values
+                kind = event.message_type.partition(".")[0]
+                asked[kind] += 1 if "trainer" in event.filters else protection.privacy.parts
+                failed[kind] += int(event.details.get("stopped_copies", 0))
+    for kind, result in (("train", "model is"), ("evaluate", "metrics are")):
+        if 2 * failed[kind] > asked[kind]:
+            return (
+                f"The {result} mostly noise, because the copies of the app failed in {failed[kind]:,} of "
+                f"their {asked[kind]:,} {kind} replies. Fix the errors in the clients' logs, or lower "
+                f"`parts` in {FILE} if a copy has too few rows."
+            )
+    return ""
+
+
+def _read_audit(gate_state: Path) -> Iterator[audit_events.Event]:
     directory = gate_state / audit_files.DIRECTORY
     for line in audit_files.lines(audit_files.segments(directory) if directory.exists() else ()):
-        if (entry := audit_events.from_line(line)) is not None and "trainer" in entry.event.filters:
-            return protection.model_copy(update={"trainer_persons": entry.event.examples})
+        if (entry := audit_events.from_line(line)) is not None:
+            yield entry.event
+
+
+def _add_trainer(protection: budget.Protection, gate_state: Path) -> budget.Protection:
+    """Return the protection with the divisor of a trainer, if the gate's audit log has one's reply."""
+    for event in _read_audit(gate_state):
+        if "trainer" in event.filters:
+            return protection.model_copy(update={"trainer_persons": event.examples})
     return protection
 
 
