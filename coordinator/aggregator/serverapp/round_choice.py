@@ -167,8 +167,10 @@ class RoundChoice:
                 **criterion,
             }
         extreme = "largest" if mode is training.MetricMode.MAX else "smallest"
-        rounds = "the only evaluated round" if self.evaluated == 1 else f"{self.evaluated} evaluated rounds"
+        rounds = f"{self.evaluated} evaluated rounds"
         why = f"Its {metric} is the {extreme} of {rounds}.{self._about_clusters(metric)}"
+        if self.evaluated == 1:
+            why = f"No other round was evaluated by {metric}, so no rounds were compared."
         return {"round": self.best.round, "why": why, **criterion, "value": self.best.value}
 
     def sentence(self, last: int) -> str:
@@ -180,7 +182,13 @@ class RoundChoice:
             return f"{why} The model of round {last} is kept."
         metric, best = self._keep.metric, self.best
         value = sentences.number(best.value)
-        result = f"The model of round {best.round} is kept, which has the best {metric} ({value})."
+        if self.evaluated == 1:
+            return (
+                f"The model of round {best.round} is kept, with {metric} {value}. No other round was "
+                f"evaluated by {metric}, so spec.model.keep had nothing to compare."
+            )
+        among = f" of the {self.evaluated} rounds that had it" if self.evaluated < last else ""
+        result = f"The model of round {best.round} is kept, which has the best {metric} ({value}){among}."
         direction = metric_directions.of(metric, self._keep.mode)
         warning = f" {direction.sentence()}." if direction.is_unusual else ""
         return result + self._about_clusters(metric) + warning
