@@ -13,7 +13,7 @@ from hanse.display import noise_intervals, tables
 from hanse.results import rankings, selection
 from hanse.session import suggestions
 from hanse.session.session import Session
-from hanse.simulation import sweep_files, sweeps
+from hanse.simulation import sweep_files, sweeps, undeclared_records
 
 
 def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
@@ -45,6 +45,10 @@ def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
         )
         for label, text in (*sweeps.problems(sweep), *_describe_best(sweep), *files, *_next_steps(sweep)):
             typer.echo(f"{label:<13}{tables.plain(text)}")
+    if undeclared := sorted(
+        {name for record in ended for name in record.report.get("undeclaredRecords", ())}
+    ):
+        session.note(f"{undeclared_records.describe(undeclared)}.")
     if sweep.is_interrupted:
         raise sweeps.interruption(sweep)
     failed = [record for record in ended if record.state != TrainingPhase.COMPLETED]

@@ -157,6 +157,12 @@ async def test_the_text_leaves_only_while_the_owner_allows_the_apps_output(tmp_p
 
 
 @pytest.mark.promise("A simulation runs an app with undeclared records, and its handout waits for the line")
+def test_a_sweep_prints_the_line_too(tmp_path: Path) -> None:
+    project = write_project(tmp_path / "project", MISTAKES["labels"])
+    sweep = running.complete(tmp_path, "simulate", project, "--sweep", "spec.round.deadlineSeconds=500,600")
+    assert 'sends = ["metrics"]' in " ".join((sweep.stdout + sweep.stderr).split()), sweep.diagnostics()
+
+
 @pytest.mark.parametrize("pool", ["--pool", "--no-pool"])
 def test_a_simulation_prints_the_line_that_the_handout_needs(tmp_path: Path, pool: str) -> None:
     project = write_project(tmp_path / "project", MISTAKES["labels"])
