@@ -647,12 +647,24 @@ spec:
                           metricNames:
                             description: metricNames are the metrics that may leave, each as one number. Lists never
                               leave. num-examples is always sent, and is the dataset's spec.declare.examples. Defaults
-                              to ["accuracy", "loss"]. Limited to 64 items. Can be updated at any time.
+                              to ["accuracy", "loss"]. Limited to 4000 items. Can be updated at any time.
                             items:
                               maxLength: 253
                               minLength: 1
                               type: string
-                            maxItems: 64
+                            maxItems: 4000
+                            type: array
+                            x-kubernetes-list-type: set
+                            nullable: true
+                          eachRoundMetrics:
+                            description: eachRoundMetrics are those of metricNames that leave in each round although
+                              metrics is LastRound, such as the metric of a training's spec.model.keep. This has
+                              no effect on a private dataset. Limited to 4000 items. Can be updated at any time.
+                            items:
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            maxItems: 4000
                             type: array
                             x-kubernetes-list-type: set
                             nullable: true
@@ -806,6 +818,16 @@ spec:
                           - Manual
                         type: string
                         nullable: true
+                      approvedWith:
+                        description: 'approvedWith is a training, as NAMESPACE/NAME, whose approval also covers
+                          its comparisons: the trainings that this rule lists without *. They must have the same
+                          dataset and creator, and either the same app and settings, or an app in apps.digests with
+                          the settings that runConfig allows. Each has its own allowance of replies. If unset, each
+                          training needs its own approval. Limited to 127 characters. Can be updated at any time.'
+                        maxLength: 127
+                        minLength: 3
+                        type: string
+                        nullable: true
                     required:
                       - name
                     type: object
@@ -951,7 +973,8 @@ spec:
                         type: string
                       warnings:
                         description: warnings mention an earlier rejection of the code, what would stop it despite
-                          an approval, and an approval that expires soon. Populated by the edge agent.
+                          an approval, the comparisons that an approval covers, and an approval that expires soon.
+                          Populated by the edge agent.
                         items:
                           maxLength: 400
                           type: string

@@ -17,7 +17,7 @@ import safetensors
 import safetensors.numpy
 
 from federation.analytics.reader import notation
-from federation.api import reasons, validation
+from federation.api import comparisons, reasons, validation
 from federation.api import training as training_api
 from federation.api.reasons import TrainingPhase
 from federation.apps import comparison as comparison_app
@@ -36,6 +36,8 @@ from hanse.simulation.local import scenario, shared_folders
 
 LABEL: Final = "hanse.dev/comparison"
 """The label of trainings that this command has created, and may replace."""
+
+_NOT_ASKED: Final = (reasons.ClusterReason.NOT_SELECTED, reasons.ClusterReason.DATASET_NOT_OFFERED)
 
 STATISTICS_FILE: Final = earlier_runs.STATISTICS_FILE
 """The file with the answers, in the results of a simulation."""
@@ -59,7 +61,7 @@ def training_for(
     dataset: str, namespace: str, bins: Sequence[str], file: str, labels: str
 ) -> training_api.FederatedTraining:
     """Return the training that compares a dataset. Raises: Refused if the options are wrong."""
-    name = f"compare-{dataset}"[:63].rstrip("-")
+    name = comparisons.name_dataset_comparison(dataset)
     document = {
         "apiVersion": "hanse.dev/v1alpha1",
         "kind": KIND,
@@ -67,7 +69,7 @@ def training_for(
         "spec": {
             "app": {
                 "source": {"path": str(comparison_app.DIRECTORY)},
-                "runConfig": {"num-server-rounds": 1, "bins": json.dumps(_bins(bins)), "file": file},
+                "runConfig": {**comparisons.DATASET_SETTINGS, "bins": json.dumps(_bins(bins)), "file": file},
             },
             "dataset": dataset,
             "round": {"minimumFraction": "0"},  # a site that cannot answer is shown as such
@@ -105,7 +107,14 @@ async def on_hub(session: Session, training: training_api.FederatedTraining, tim
     await submission.create_namespaces(session, objects)
     for manifest in objects:
         await applying.apply_as_user(session, manifest)
-    ended = await trainings.follow(session, name, timeout)
+    ended = await trainings.follow(session, name, timeout, until=_is_refused)
+    if _is_refused(ended):  # it would wait for ever, and stand in the way of the next comparison
+        await kube_api.existed(session.api.delete(KIND, ended.name, ended.namespace, uid=ended.uid))
+        refusals = [cluster for cluster in ended.clusters if cluster.state == reasons.ClusterState.REFUSED]
+        raise Failed(
+            f"{name} was deleted, because too few owners allow it. {refusals[0].message} Owners allow it "
+            "with the files of `hanse handout --compare`."
+        )
     if ended.phase != TrainingPhase.COMPLETED:
         cause = failure_report.in_one_line(training_status.explanation(ended.status).message, ended.clusters)
         raise Failed(f"{name}: {ended.phase}: {cause}")
@@ -113,6 +122,14 @@ async def on_hub(session: Session, training: training_api.FederatedTraining, tim
     if document is None:
         raise Failed(f"{name} has stored no result; see `{session.command('logs', name)}`")
     return Comparison(document, before, ended.clusters)
+
+
+def _is_refused(training: Training) -> bool:
+    """Whether so many edges have refused a waiting training that it cannot start."""
+    states = [cluster.state for cluster in training.clusters if cluster.reason not in _NOT_ASKED]
+    willing_count = sum(state != reasons.ClusterState.REFUSED for state in states)
+    minimum = training_api.read_spec(training.spec)[0].clusters.minimum
+    return training.phase == TrainingPhase.WAITING and willing_count < min(minimum, len(states))
 
 
 async def _delete_previous(session: Session, name: str) -> dict[str, Any] | None:

@@ -66,6 +66,7 @@ class Report:
     reason: str
     message: str
     log_tail: tuple[str, ...] = ()
+    losses: tuple[str, ...] = ()
 
 
 Task = FetchBundle | RequestCertificate | DropCertificate | StartClient | StopClient | Discard

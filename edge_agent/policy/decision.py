@@ -16,7 +16,7 @@ from edge_agent.policy.privacy import budget
 from federation.api import app_packages, approvals, dataset_privacy, queues, reasons
 from federation.api import release as release_api
 from federation.apps import signatures
-from federation.policy import aggregators, members
+from federation.policy import aggregators, members, rule_losses
 from federation.wire import assignments
 
 Use = approvals.Use
@@ -172,6 +172,10 @@ class Allowed:
     def may_share_noise(self) -> bool:
         is_agreed = self.privacy is not None and self.privacy.privacy.noise is dataset_privacy.Noise.SHARED
         return is_agreed and self.masks is not None and self.masks.is_demanded
+
+    def list_losses(self, needs: rule_losses.Needs) -> tuple[rule_losses.Loss, ...]:
+        """Return what these terms take away from a training."""
+        return rule_losses.find(needs, self.release, has_all_metrics=self.owners_release is None)
 
     @property
     def owners_release(self) -> release_api.Release | None:

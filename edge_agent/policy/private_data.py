@@ -10,7 +10,7 @@ from collections.abc import Mapping
 from edge_agent.policy import decision, sources
 from edge_agent.policy.findings import name_rule, quote
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import dataset, dataset_privacy, reasons, release
+from federation.api import comparisons, dataset, dataset_privacy, reasons, release
 
 DEFAULT_CLIP_NORM = 0.1
 MINIMUM_EPSILON = 0.01
@@ -67,11 +67,10 @@ def restrict(
     if protection.privacy.reply_time is dataset_privacy.ReplyTime.FIXED and not rule.reply_interval_seconds:
         # After the turns, the gate removes the copies' files. The grid hides how long that takes.
         rule = rule.model_copy(update={"reply_interval_seconds": 1})
-    names = tuple(metric.name for metric in protection.privacy.metrics if metric.name in rule.app_metrics)
     return dataclasses.replace(
         allowed,
         # The minimum is about the whole dataset. Each copy reports only the examples of its part.
-        release=rule.model_copy(update={"metric_names": names, "minimum_examples": None}),
+        release=limit_metrics(rule, protection.privacy).model_copy(update={"minimum_examples": None}),
         privacy=budget.PrivateTraining(
             privacy=protection.privacy,
             marks=protection.marks,
@@ -80,6 +79,12 @@ def restrict(
             clip_norm=clip_norm,
         ),
     )
+
+
+def limit_metrics(rule: release.Release, privacy: dataset_privacy.DatasetPrivacy) -> release.Release:
+    """Return the rule with the metrics that have a range. The budget pays for all once, or in each round."""
+    names = tuple(metric.name for metric in privacy.metrics if metric.name in rule.app_metrics)
+    return rule.model_copy(update={"metric_names": names, "each_round_metrics": None})
 
 
 def describe(terms: budget.PrivateTraining, rule: release.Release) -> list[str]:
@@ -155,7 +160,7 @@ def _find_obstacle(request: decision.Request, epsilon: float, clip_norm: float) 
     if request.processes > 1:
         return "so a client cannot run on several ranks; remove spec.client.processes"
     # The gate would refuse the queries of `hanse datasets compare`. This spares starting the copies.
-    if request.training == f"compare-{request.dataset}"[:63].rstrip("-"):
+    if request.training == comparisons.name_dataset_comparison(request.dataset):
         return "so its statistics do not leave; compare the other clusters"
     if not 0 < request.rounds <= MAXIMUM_ROUNDS:
         return (

@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import dataclasses
 import datetime as dt
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from edge_agent.policy import answers, combining, decision, private_data, rules, verdicts
 from edge_agent.policy.privacy import budget
@@ -98,6 +98,7 @@ def build_approval_request(
     all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
     if (rejection := verdicts.find_rejection_of_code(request, all_rules)) is not None:
         warnings.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
+    warnings += _describe_comparisons(request, all_rules)
     keys = request.config_maps.get(api.SIGNING_KEYS, {})
     verified = signatures.verify(request.app_digest, request.signatures or (), keys)
     rejections_first = sorted(verified, key=lambda signature: signature.approves)
@@ -120,6 +121,29 @@ def build_approval_request(
         lacks_keys=lacks_keys or None,
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",
     )
+
+
+def _describe_comparisons(request: decision.Request, candidates: Sequence[rules.Rule]) -> Iterator[str]:
+    """Yield what else an approval of this training would allow."""
+    for rule in candidates:
+        if rule.approved_with != request.terms.training or not rule.comparisons:
+            continue
+        if request.use is not decision.Use.TRAINING:
+            continue
+        names = sentences.listed(rule.comparisons, 3)
+        if not rule.pins_app_and_settings:
+            yield (
+                "Other sites receive this site's model: an approval also covers the local-only baselines, in "
+                "which one site trains alone and all evaluate. Each has this app, these settings and its own "
+                f"allowance of replies ({names})."
+            )
+        else:
+            limit = "under its egress policy" if rule.release else "without an egress policy"
+            yield (
+                f'An approval also covers {names}, with the app and the settings that rule "{rule.name}" '
+                f"pins, {limit}. In a file from `hanse handout`, that app is `hanse datasets compare`, which "
+                "sends the names of columns and files, and histograms."
+            )
 
 
 def _describe_check(

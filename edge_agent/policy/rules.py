@@ -143,6 +143,7 @@ class Rule:
     trusts_trainer: its apps clip each person's change themselves.
     ceilings: Kubernetes quantities by resource name.
     approved: trainings (NAMESPACE/NAME) that the owner has approved with any app.
+    approved_with: the training whose approval covers `comparisons`.
     verdicts: the approvals and rejections in the rule's policy.
     has_rejected_code: `verdicts` sets it for a request whose code the owner has rejected.
     """
@@ -180,6 +181,7 @@ class Rule:
     manual_approval: bool = False
     omits_approval: bool = False
     approved: frozenset[str] = frozenset()
+    approved_with: str | None = None
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
     has_rejected_code: bool = False
     halts: bool = False
@@ -189,6 +191,21 @@ class Rule:
     def needs_own_image(self) -> bool:
         """An image contains code, too. An owner who allows only approved apps does not allow other images."""
         return self.images is None and (self.digests is not None or self.signers is not None)
+
+    @property
+    def comparisons(self) -> list[str]:
+        """The trainings that the approval of `approved_with` can cover.
+
+        A pattern covers none, because each name has its own allowance of replies.
+        """
+        if self.approved_with is None or self.denies:
+            return []
+        names = (f"{match.namespace}/{match.name}" for match in self.trainings or ())
+        return [name for name in names if "*" not in name and name != self.approved_with]
+
+    @property
+    def pins_app_and_settings(self) -> bool:
+        return self.digests is not None and self.run_config is not None
 
     @property
     def hub_wheels(self) -> tuple[str, ...] | None:
@@ -276,6 +293,7 @@ def _read_rule(policy: api.EdgePolicy, rule: api.PolicyRule) -> Rule:
         strategies=rule.strategies,
         manual_approval=rule.approval is api.Approval.MANUAL,
         omits_approval=rule.omits_approval,
+        approved_with=rule.approved_with,
         approved=frozenset(approvals.names_in(policy.metadata.annotations.get(api.APPROVAL_ANNOTATION, ""))),
     )
     try:

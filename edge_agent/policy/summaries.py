@@ -87,6 +87,8 @@ def describe_release(release: release_api.Release | None) -> str:
             arrays += f" (changes {changes})"
     rounds = "each round" if release.metrics is release_api.MetricRounds.EACH_ROUND else "the last round"
     metrics = f"{sentences.listed(release.app_metrics)} in {rounds}" if release.app_metrics else "no metrics"
+    if release.metrics is release_api.MetricRounds.LAST_ROUND and release.early_metrics:
+        metrics += f", and {sentences.listed(release.early_metrics)} in each round"
     return f"{arrays}; {metrics}; up to {release_words.bytes_per_round(release):,} bytes a round"
 
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 import dataclasses
 import datetime as dt
 import hashlib
+import itertools
+import json
 from collections.abc import Iterator, Mapping, Sequence
 
 from edge_agent.policy import (
@@ -12,7 +14,7 @@ from edge_agent.policy import (
     rules,
 )
 from edge_agent.policy.decision import Request, Use
-from federation.api import approvals, reasons
+from federation.api import approvals, comparisons, reasons
 
 _Reason = reasons.ClusterReason
 
@@ -34,6 +36,10 @@ _NOT_COMPARED: Mapping[tuple[Use, Use], set[str]] = {
     (Use.EVALUATION, Use.SERVICE): _UNKNOWN_TO_SERVICES,
 }
 """The terms that may differ, by the approved and the requested use."""
+
+_OF_ANY_COMPARISON = {"use", "dataset", "creator"}
+_OF_BASELINES = set(approvals.Terms.model_fields) - {"training", "purpose"}
+"""The terms that a comparison must share with the approved training."""
 
 
 def check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> findings.Finding | None:
@@ -59,8 +65,30 @@ def check_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> find
 
 
 def find_valid_approval(request: Request, rule: rules.Rule, now: dt.datetime) -> approvals.Verdict | None:
-    approved = find_verdicts(request, rule, approvals.Result.APPROVED)
+    approved = itertools.chain(
+        find_verdicts(request, rule, approvals.Result.APPROVED), _find_covering_approvals(request, rule)
+    )
     return next((verdict for verdict in approved if not verdict.has_expired(now)), None)
+
+
+def _find_covering_approvals(request: Request, rule: rules.Rule) -> Iterator[approvals.Verdict]:
+    """Yield the approvals of the rule's `approvedWith`, if the request is one of its comparisons."""
+    terms = request.terms
+    if rule.has_rejected_code or terms.training not in rule.comparisons:
+        return
+    run_config = json.loads(request.run_config)
+    run_configs = [run_config]
+    if run_config.get(comparisons.REFERENCE_KEY) is True:
+        without = {key: value for key, value in run_config.items() if key != comparisons.REFERENCE_KEY}
+        run_configs += [without, without | {comparisons.REFERENCE_KEY: False}]
+    variants = [dataclasses.replace(request, run_config=json.dumps(config)).terms for config in run_configs]
+    compared = _OF_ANY_COMPARISON if rule.pins_app_and_settings else _OF_BASELINES
+    for verdict in rule.verdicts:
+        is_approval = verdict.result is approvals.Result.APPROVED
+        if is_approval and verdict.terms.training == rule.approved_with and terms.use is Use.TRAINING:
+            approved = verdict.terms.model_dump(include=compared)
+            if any(variant.model_dump(include=compared) == approved for variant in variants):
+                yield verdict
 
 
 def find_verdicts(
@@ -84,9 +112,12 @@ def find_verdicts(
 def identify_approval(request: Request, verdict: approvals.Verdict | None) -> str:
     """Return a digest that changes only if the owner approves again. No verdict: a name is approved.
 
-    Evaluations have their own count, so that a model service cannot use up the replies of its training.
+    Evaluations have their own count, so that a model service cannot use up the replies of its training. So
+    does each comparison that the approval covers.
     """
     occasion = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
+    if verdict is not None and verdict.terms.training != request.terms.training:
+        occasion += f" {request.terms.training}"
     if request.use is Use.EVALUATION:
         occasion += " evaluations"
     return hashlib.sha256(occasion.encode()).hexdigest()

@@ -156,7 +156,7 @@ class ApprovalRequest(ApiModel):
         _Sentences | None,
         meta.atomic(
             "mention an earlier rejection of the code, what would stop it despite an approval, "
-            "and an approval that expires soon.",
+            "the comparisons that an approval covers, and an approval that expires soon.",
             _AGENT,
         ),
     ] = None

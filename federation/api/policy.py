@@ -553,6 +553,16 @@ class PolicyRule(ApiModel):
             _ANY,
         ),
     ] = Approval.MANUAL
+    approved_with: Annotated[
+        Annotated[str, Field(min_length=3, max_length=127)] | None,
+        Doc(
+            "is a training, as NAMESPACE/NAME, whose approval also covers its comparisons: the trainings "
+            "that this rule lists without *. They must have the same dataset and creator, and either the "
+            "same app and settings, or an app in apps.digests with the settings that runConfig allows. Each "
+            "has its own allowance of replies. If unset, each training needs its own approval.",
+            _ANY,
+        ),
+    ] = None
 
     @property
     def omits_approval(self) -> bool:

@@ -73,6 +73,10 @@ class TrainingCondition(Documented):
         "ClientWarning",
         "The resources or ranks of some clients are probably not as intended. Absent otherwise.",
     )
+    RULE_WARNING = (
+        "RuleWarning",
+        "An owner's egress policy defeats something that the training asks for. Absent otherwise.",
+    )
     SIZE_WARNING = (
         "SizeWarning",
         "The model or the journal may outgrow a limit, or is larger than necessary. Absent otherwise.",
@@ -320,6 +324,12 @@ class TrainingReason(Documented):
     NO_UPDATE_COUNTED = (
         "NoUpdateCounted",
         "Every update from a cluster was refused or was an error. See its entry in status.clusters.",
+    )
+    # RuleWarning
+    LIMITED_BY_RULE = (
+        "LimitedByRule",
+        "The edge participates, but its egress policy conflicts with a field of the training. Change that "
+        "field, or ask the edge's owner to change the rule.",
     )
     # ClientWarning
     RANKS_KEPT = (

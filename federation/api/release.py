@@ -20,6 +20,10 @@ _Positive = Annotated[str, Field(max_length=42, pattern=POSITIVE_PATTERN)]
 EXAMPLES_METRIC = "num-examples"
 """The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
 
+MAXIMUM_METRIC_NAMES = 4000
+"""As many as the hub records of one reply."""
+MAXIMUM_DECIMALS = 15
+
 REPLIES_PER_ROUND = 2
 SPARE_REPLIES = 10
 """For questions before the first round and after the last, and for repeated rounds."""
@@ -119,15 +123,25 @@ class Release(ApiModel):
     ] = MetricRounds.LAST_ROUND
     metric_names: Annotated[
         tuple[_Name, ...],
-        Field(max_length=64),
+        Field(max_length=MAXIMUM_METRIC_NAMES),
         meta.a_set(
             "are the metrics that may leave, each as one number. Lists never leave. num-examples is always "
             "sent, and is the dataset's spec.declare.examples.",
             _ANY,
         ),
     ] = ("accuracy", "loss")
+    each_round_metrics: Annotated[
+        Annotated[tuple[_Name, ...], Field(max_length=MAXIMUM_METRIC_NAMES)] | None,
+        meta.a_set(
+            "are those of metricNames that leave in each round although metrics is LastRound, such as the "
+            "metric of a training's spec.model.keep. This has no effect on a private dataset.",
+            _ANY,
+        ),
+    ] = None
     metric_decimals: Annotated[
-        int, Field(ge=0, le=15), Doc("is the number of decimal places to which metrics are rounded.", _ANY)
+        int,
+        Field(ge=0, le=MAXIMUM_DECIMALS),
+        Doc("is the number of decimal places to which metrics are rounded.", _ANY),
     ] = 4
     metric_record: Annotated[
         _Name, Doc("is the name of the MetricRecord in replies, which the app cannot choose.", _ANY)
@@ -221,3 +235,10 @@ class Release(ApiModel):
         if self.metrics is MetricRounds.NEVER:
             return ()
         return tuple(sorted(set(self.metric_names) - {EXAMPLES_METRIC}))
+
+    @property
+    def early_metrics(self) -> tuple[str, ...]:
+        """Those of `app_metrics` that leave before the last round."""
+        if self.metrics is MetricRounds.EACH_ROUND:
+            return self.app_metrics
+        return tuple(sorted({*self.app_metrics} & {*(self.each_round_metrics or ())}))

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from federation.api import release as api
 from federation.api import sentences
 
 _METRIC_BYTES = 8
+_LISTED_METRICS = 12
+"""More names would push the end of their sentence out of a review."""
 
 NOTICES: Mapping[str, str] = {
     api.Notice.ARRAYS_WITHHELD: "release.arrays omits arrays of the model, which come back unchanged",
@@ -89,11 +91,10 @@ def bytes_per_training(release: api.Release, replies: int | None = None) -> int:
 
     replies: the bound of an approval, if there is one.
     """
-    with_metrics = replies = replies or release.maximum_replies
-    if release.metrics is api.MetricRounds.LAST_ROUND:
-        with_metrics = min(with_metrics, api.REPLIES_PER_ROUND)
-    metric_bytes = with_metrics * _METRIC_BYTES * len(release.app_metrics)
-    return replies * release.array_bytes + metric_bytes
+    replies = replies or release.maximum_replies
+    early_count = len(release.early_metrics)
+    late_values = min(replies, api.REPLIES_PER_ROUND) * (len(release.app_metrics) - early_count)
+    return replies * release.array_bytes + _METRIC_BYTES * (replies * early_count + late_values)
 
 
 def describe(
@@ -103,6 +104,8 @@ def describe(
     if release is None:
         return ["The model, single numbers and the records that the app declares can leave."]
     lines = [*_arrays(release), _metrics(release, states_rounds)]
+    if release.metrics is api.MetricRounds.LAST_ROUND and release.early_metrics:
+        lines.append(f"In each earlier round, only {_list_metrics(release.early_metrics)} can leave.")
     lines.append("The example count is the one that the dataset declares.")
     if release.minimum_examples:
         lines.append(f"Nothing leaves with fewer than {release.minimum_examples:,} examples.")
@@ -138,14 +141,21 @@ def _metrics(release: api.Release, states_rounds: bool) -> str:
         return "No metrics leave."
     if release.metrics is api.MetricRounds.LAST_ROUND and not states_rounds:
         return (
-            f"Metrics named {', '.join(release.app_metrics)} may leave in the last round, but the training "
-            "states no rounds, so none do; set num-server-rounds in spec.app.runConfig."
+            f"Metrics named {_list_metrics(release.app_metrics)} may leave in the last round, but the "
+            "training states no rounds, so none do; set num-server-rounds in spec.app.runConfig."
         )
     rounds = "each round" if release.metrics is api.MetricRounds.EACH_ROUND else "the last round"
     return (
-        f"Metrics named {', '.join(release.app_metrics)} leave in {rounds}, "
+        f"Metrics named {_list_metrics(release.app_metrics)} leave in {rounds}, "
         f"with {release.metric_decimals} decimal places."
     )
+
+
+def _list_metrics(names: Sequence[str]) -> str:
+    """Names with a slash, such as the cells of a confusion matrix, are the first to be only counted."""
+    if len(names) > _LISTED_METRICS:
+        names = sorted(names, key=lambda name: ("/" in name, name))
+    return sentences.listed(names, _LISTED_METRICS)
 
 
 def _timing(release: api.Release) -> str:

@@ -31,6 +31,8 @@ SQUARES, CUBES = "hanse.squares.", "hanse.cubes."
 """Before `accuracy`, `mae` or `mse`. Each row has a value of that metric. Subtract their mean, add the rows
 of each person, and sum that power over the persons.
 """
+DEVIATION, CASES = "hanse.sd.", "hanse.cases."
+"""Before a metric that is a mean over independent cases: their sample standard deviation and number."""
 BLOCKS: Final = "hanse.blocks"
 """If an evaluation has this number, its SQUARES and CUBES are over so many blocks of time, not persons."""
 BY_TIME: Final = "hanse.by-time"

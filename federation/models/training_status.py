@@ -97,12 +97,12 @@ def unused_clusters(status: Status) -> str:
     return status.condition(Condition.CONTRIBUTED).message
 
 
-WARNINGS = (Condition.SIZE_WARNING, Condition.CLIENT_WARNING)
+WARNINGS = (Condition.SIZE_WARNING, Condition.CLIENT_WARNING, Condition.RULE_WARNING)
 """The conditions that are present only while a setting needs attention."""
 
 
 def list_warnings(status: Status) -> list[str]:
-    """Return the sentences about sizes that may outgrow a limit, and about the settings of clients."""
+    """Return the sentences about sizes that may outgrow a limit, clients' settings, and owners' rules."""
     return [message for type_ in WARNINGS if (message := status.condition(type_).message)]
 
 

@@ -1,4 +1,5 @@
-"""The parts of an owner's rule that a gate and an attested aggregator both check. Pure.
+"""The parts of an owner's rule that programs other than the agent use too. Pure.
 
-`members` has the keys of known members, and `aggregators` the aggregators that an owner accepts.
+A gate and an attested aggregator both check `members`, the keys of known members, and `aggregators`, the
+aggregators that an owner accepts. `rule_losses` lists what a rule takes away from a training.
 """

@@ -30,7 +30,9 @@ def with_few_metrics(terms: release.Release) -> release.Release:
     default = release.Release()
     rounds = default.metrics if terms.metrics is release.MetricRounds.EACH_ROUND else terms.metrics
     decimals = min(terms.metric_decimals, default.metric_decimals)
-    return terms.model_copy(update={"metrics": rounds, "metric_decimals": decimals})
+    return terms.model_copy(
+        update={"metrics": rounds, "metric_decimals": decimals, "each_round_metrics": None}
+    )
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -32,6 +32,7 @@ _IMAGE = fields.Text(1024, r"[^\x00-\x1f]+", "no name of an image")
 _STRATEGY = fields.Text(128, r"[A-Za-z_][A-Za-z0-9_.:]*", "no name of a strategy")
 
 _SAME_HOST = Harmless("The gate connects only to the host with which the edge joined.")
+_ONLY_COMPARED = Harmless("The edge only reports whether its egress policy is in the way.")
 _WITHIN_LIMITS = Harmless("The rule's limits bound it. Of a trainer's limits, only the devices count.")
 
 
@@ -56,6 +57,10 @@ def _check_statement(name: str, text: str) -> str | None:
     if len(text) > MAXIMUM_STATEMENT_CHARACTERS:
         return "its purpose or the name of its creator is too long"
     return None
+
+
+def _check_metric(name: str, metric: str) -> str | None:
+    return f"its {name} is too long" if len(metric) > MAXIMUM_STATEMENT_CHARACTERS else None
 
 
 def _check_processes(name: str, count: object) -> str | None:
@@ -108,6 +113,7 @@ class Assignment:
     failed: the training has failed, and a user may continue it. It is on hold too. The owner limits how long
         the saved state is kept.
     idle_seconds: how long a client may be idle before it is stopped; 0 if it keeps running.
+    kept_metric, round_seconds: spec.model.keep.metric and spec.round.deadlineSeconds; empty and 0 if unknown.
     """
 
     uid: Annotated[
@@ -243,6 +249,10 @@ class Assignment:
             Harmless("It only removes saved state that no client can read."),
         ),
     ] = False
+    kept_metric: Annotated[str, Declaration(_check_metric, OnChange.DECIDE_AGAIN, _ONLY_COMPARED)] = ""
+    round_seconds: Annotated[
+        int, Declaration(fields.check_integer, OnChange.DECIDE_AGAIN, _ONLY_COMPARED)
+    ] = 0
 
     @property
     def has_gpu(self) -> bool:

@@ -158,12 +158,14 @@ class Run:
         compare: bool = False,
         timeout: float | None = None,
         leave_out: bool = False,
+        metric: str = "",
     ) -> Path:
         """Write one HTML file about the model, and return its path. The options are those of `hanse report`.
 
         alone: the first report of a simulation trains again for each cluster, with only its data.
         compare: do so also on a hub, and wait at most `timeout` seconds there.
         leave_out: also measure each cluster with a model that was trained without it.
+        metric: the one that decides who gains.
         """
         with calls.session(self._cluster) as session:
             return writing.write(
@@ -176,6 +178,7 @@ class Run:
                 compare=compare,
                 leave_out=leave_out,
                 timeout=timeout,
+                metric=metric,
                 hub_namespace=self._hub_namespace,
             ).path
 

@@ -9,6 +9,9 @@ person and for skewed errors, and they pair two models row by row.
     rmse, mse       Hall's, from 100 persons on                none
     a difference    paired: Agresti and Min's, or Hall's       Newcombe's, which is wider than necessary
 
+Beside any metric that is a mean over cases, an app may instead report their standard deviation and number.
+The interval is then Student's t, and that of a difference is Welch's.
+
 If the latest rows are held out, the sums are over blocks of time, because neighboring rows have similar
 errors. The interval is then Student's t of the blocks, or Wilson's for the effective rows. Clusters may share
 their weather or their shifts, so their standard errors are added as if their errors rose and fell together.
@@ -26,10 +29,12 @@ from __future__ import annotations
 import dataclasses
 import math
 import re
-from collections.abc import Iterable, Mapping, Sequence
+import statistics
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Final
 
 from federation.models import app_metrics
+from hanse.display import class_metrics, student
 
 LEAST_PERSONS: Final = {"mae": 50, "mse": 100}
 LEAST_ROWS_OF_UNKNOWN_SKEW: Final = 500
@@ -40,13 +45,16 @@ WILSON: Final = "Wilson's score interval"
 WILSON_BY_PERSON: Final = "Wilson's score interval, widened for several rows of a person"
 HALL: Final = "Hall's t interval for skewed errors"
 STUDENT: Final = "Student's t interval of the absolute errors"
+OF_CASES: Final = "Student's t interval of the cases"
+WELCH: Final = "by Welch's method, which is wider than necessary, because the app does not pair the cases"
 BY_BLOCK: Final = "from blocks of time"
 PAIRED: Final = "from the two models' results for each row"
 UNPAIRED: Final = (
     "by Newcombe's method, which is wider than necessary, because the app does not pair the rows"
 )
 
-_Z: Final = 1.959964
+_LEVEL: Final = 0.975
+_Z: Final = statistics.NormalDist().inv_cdf(_LEVEL)
 _UNSEEN_SKEW: Final = 1.5
 """A sample seldom has the far end of a long tail, and so shows too little of its skew."""
 _NAME: Final = re.compile(
@@ -91,13 +99,45 @@ class _Mean:
         return self.squares / self.rows**2 * self.persons / (self.persons - 1)
 
 
-def telling_metric(metrics: Iterable[str], main: str) -> str:
-    """Return the metric by which models are compared: the main one, unless only another has an interval."""
+@dataclasses.dataclass(frozen=True)
+class _Cases:
+    """A mean over independent cases. squares: the sum of their squared distances from it."""
+
+    value: float
+    count: int
+    squares: float
+
+    @property
+    def variance(self) -> float:
+        """Of the mean. It needs two cases."""
+        return self.squares / (self.count - 1) / self.count
+
+
+def choose_metric(metrics: Mapping[str, float], deciding: str) -> str:
+    """Return the `telling_metric` of an evaluation. deciding: spec.model.keep.metric, if there is one."""
+    names = {*class_metrics.general(metrics), *({deciding} & metrics.keys())}
+    with_cases = [name for name in names if app_metrics.DEVIATION + name in metrics]
+    return telling_metric(names, app_metrics.main(names, deciding), with_cases)
+
+
+def telling_metric(metrics: Iterable[str], main: str, with_cases: Collection[str] = ()) -> str:
+    """Return the metric by which models are compared: the main one, unless only another has an interval.
+
+    with_cases: the metrics for which the app reports the spread of the cases.
+    """
     kinds = {_kind(name): name for name in sorted(metrics)}
     usable = [kinds[kind] for kind in ("accuracy", "acc", "mae", "rmse", "mse") if kind in kinds]
     if "mae" in kinds and not kinds.keys() & {"rmse", "mse"}:
         usable.remove(kinds["mae"])
-    return main if main in usable or not usable else usable[0]
+    if main in (*usable, *with_cases):
+        return main
+    return app_metrics.main(with_cases) or next(iter(usable), main)
+
+
+def count_cases(metric: str, samples: Sequence[Sample]) -> int | None:
+    """Return the number of cases; None unless each sample reports it with a spread."""
+    cases = _pool_cases(metric, samples)
+    return None if cases is None else cases.count
 
 
 def is_average(metric: str) -> bool:
@@ -110,6 +150,11 @@ def estimate(metric: str, samples: Sequence[Sample]) -> Estimate | None:
 
     A metric without a method is the average of the samples, weighted by their rows.
     """
+    if (cases := _pool_cases(metric, samples)) is not None:
+        if cases.count < 2:
+            return Estimate(cases.value)
+        margin = _student(cases.count - 1) * math.sqrt(cases.variance)
+        return Estimate(cases.value, (cases.value - margin, cases.value + margin), OF_CASES)
     kind, rows = _kind(metric), sum(sample.rows for sample in samples)
     means = _means(samples, metric)
     if not samples or not math.isfinite(mean := _average(samples, means)):
@@ -152,6 +197,20 @@ def difference(first: Estimate, second: Estimate) -> Estimate:
     return Estimate(value, (value - below, value + above), UNPAIRED)
 
 
+def difference_of_cases(metric: str, first: Sequence[Sample], second: Sequence[Sample]) -> Estimate | None:
+    """Return first - second with Welch's interval; None unless both have the spread of their cases."""
+    ours, theirs = _pool_cases(metric, first), _pool_cases(metric, second)
+    if ours is None or theirs is None:
+        return None
+    value = ours.value - theirs.value
+    # Cases that are all alike show no spread, which does not prove that there is none.
+    if min(ours.count, theirs.count) < 2 or not (variance := ours.variance + theirs.variance):
+        return Estimate(value)
+    degrees = 1 / sum((cases.variance / variance) ** 2 / (cases.count - 1) for cases in (ours, theirs))
+    margin = _student(degrees) * math.sqrt(variance)
+    return Estimate(value, (value - margin, value + margin), WELCH)
+
+
 def paired_difference(metric: str, reference: Sequence[Sample], samples: Sequence[Sample]) -> Estimate | None:
     """Return reference - samples, for a model that each cluster has measured beside the reference.
 
@@ -183,6 +242,24 @@ def paired_difference(metric: str, reference: Sequence[Sample], samples: Sequenc
         return Estimate(value)
     floor = 1e-6 * _average(samples, first) / (roots or 1)  # rounding alone makes no model better
     return Estimate(value, (limits[0] / (roots or 1) - floor, limits[1] / (roots or 1) + floor), method)
+
+
+def _pool_cases(metric: str, samples: Sequence[Sample]) -> _Cases | None:
+    """Return the cases of all samples together; None if one has no usable spread or number."""
+    names = metric, app_metrics.CASES + metric, app_metrics.DEVIATION + metric
+    parts = []
+    for sample in samples:
+        mean, count, deviation = (sample.metrics.get(name, math.nan) for name in names)
+        squares = 0.0 if count == 1 else (count - 1) * deviation * deviation  # one case has no deviation
+        if not (1 <= count < 2**53 and count % 1 == 0 and math.isfinite(mean + squares)) or deviation < 0:
+            return None
+        parts.append(_Cases(mean, int(count), squares))
+    if not parts or _are_by_time(samples):
+        return None
+    total = sum(part.count for part in parts)
+    mean = sum(part.value * part.count for part in parts) / total
+    squares = sum(part.squares + part.count * (part.value - mean) * (part.value - mean) for part in parts)
+    return _Cases(mean, total, squares) if math.isfinite(mean + squares) else None
 
 
 def _kind(metric: str) -> str:
@@ -285,14 +362,5 @@ def _variance_of_errors(metric: str, mae: float, samples: Sequence[Sample]) -> f
     return None
 
 
-def _student(degrees: int) -> float:
-    """Return the 97.5 % quantile of t (Abramowitz and Stegun 26.7.5)."""
-    z = _Z
-    terms = (
-        z,
-        (z**3 + z) / 4,
-        (5 * z**5 + 16 * z**3 + 3 * z) / 96,
-        (3 * z**7 + 19 * z**5 + 17 * z**3 - 15 * z) / 384,
-        (79 * z**9 + 776 * z**7 + 1482 * z**5 - 1920 * z**3 - 945 * z) / 92160,
-    )
-    return sum(term * float(degrees) ** -power for power, term in enumerate(terms))
+def _student(degrees: float) -> float:
+    return student.quantile(_LEVEL, degrees)

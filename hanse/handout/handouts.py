@@ -5,6 +5,7 @@ The app and its settings are those of a simulation, because the bounds come from
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import shutil
 import textwrap
@@ -25,7 +26,7 @@ from federation.apps import bundle
 from hanse.apps import packing, signature_files, stray_files
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
-from hanse.handout import numbering, owner_rules
+from hanse.handout import differences, numbering, owner_rules, simulated_runs
 from hanse.results import earlier_runs, outcomes, records
 from hanse.session.errors import Refused
 from hanse.session.session import Session
@@ -38,18 +39,6 @@ _SHOWN_CHARACTERS = 80
 _MEMBER_LABEL = f"handout.{meta.GROUP}/"
 """With a training's name, it marks the edges of a handout that has more than a selector can list."""
 _KEPT_FIELDS = ("mountPath", "nodeConfig", "columns", "disclosure", "privacy", "labels")
-_NOTES = {
-    "study": "under an egress policy, the hub cannot compare the sites' units",
-    "sklearn": (
-        "under an egress policy, the edges take gradient steps instead of Newton's method; the model is then "
-        "near the simulation's only if the edges are alike"
-    ),
-    "xgboost": "trees grow, which no egress policy allows; the rule limits the bytes of a day instead",
-}
-_MASKED_STUDY = (
-    "secure aggregation hides each site's own estimates, so the report has no forest plot by site; to get "
-    "it, write the handout without --masks, and without secureAggregation in training.yaml"
-)
 _STEPS = """\
 # For the owner of {cluster}: the dataset and the rule that the training {training} needs.
 # Read both below. They allow nothing without your approval.
@@ -57,10 +46,14 @@ _STEPS = """\
 #
 # Run the join command that the hub administrator has sent you:
 #     hanse join …
-# Offer the directory with your data. N is about the number of its rows; the hub reads it.
+# Offer the directory with your data. N is about the number of rows that train; the hub reads it.
 #     hanse datasets offer {name} DIRECTORY --from {cluster}.yaml --examples N
 {person}{masks}{noise}# Review the training when it has started:
 #     hanse approve {training}
+{comparisons}"""
+_ABOUT_COMPARISONS = """\
+# That approval also covers the comparisons: other sites receive a model that was trained on your data alone,
+# and the hub receives histograms of your columns.
 """
 _STEP_FOR_PERSON = """\
 # If a person has several rows, add --person COLUMN. The training's author proposes {person}.
@@ -81,11 +74,20 @@ _STEP_FOR_MASKS = """\
 
 
 def write(
-    session: Session, project: Path, clusters: Sequence[str], *, masks: bool, purpose: str, run: Path | None
+    session: Session,
+    project: Path,
+    clusters: Sequence[str],
+    *,
+    masks: bool,
+    purpose: str,
+    run: Path | None,
+    compares: bool = False,
 ) -> dict[str, proposals.Proposal]:
     """Write the training, its app and the owners' files into DIRECTORY. Return the proposals by cluster.
 
-    clusters: empty for the simulated edges. Raises: Refused, ManifestError, AppError, OSError.
+    clusters: empty for the simulated edges. compares: the approval also covers the comparisons.
+
+    Raises: Refused, ManifestError, AppError, OSError.
     """
     plan, target = scenario.read(project), project / DIRECTORY
     if plan.app_directory is None or not plan.selected_edges:
@@ -93,7 +95,7 @@ def write(
     clusters = _choose_clusters(plan, clusters)
     if target.exists():
         raise Refused(f"{target} exists already; remove or rename it")
-    run = _find_run(plan, [run] if run else records.readable(session))
+    run = simulated_runs.check(plan, run) if run else simulated_runs.find(plan, records.readable(session))
     if refusal := noiseless_fields.describe_refusal(plan.training.spec.privacy.manifest()):
         raise Refused(f"no handout was written, because {refusal}")
     needed = earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords")
@@ -109,6 +111,8 @@ def write(
     masks = masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
         raise Refused("secure aggregation cannot add up trees; omit it, or use the sklearn or torch template")
+    if compares:
+        _check_comparable(plan, clusters, masks=masks)
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
     training = _derive_training(plan, clusters, masks=masks, purpose=purpose)
@@ -128,10 +132,11 @@ def write(
     # 2. The rule and the datasets.
     columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
     growth = _estimate_growth(plan, columns, len(clusters))
-    rule = owner_rules.derive(plan, run, is_study=template == "study", growth=growth)
+    simulation = simulated_runs.Simulation(plan, run, template, bundle.read(packed.data))
+    rule = owner_rules.derive(simulation, growth=growth, baselines=clusters if compares else ())
     if masks:
         rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
-    numbered = numbering.choose(plan, plan.app_directory, bundle.read(packed.data))
+    numbered = numbering.choose(plan, plan.app_directory, simulation.files)
     notes += numbered.notes
     if written := earlier_runs.read_json(run / outcomes.REPORT_FILE).get("datasetWrites"):
         notes.append(dataset_writes.describe(written))
@@ -141,6 +146,10 @@ def write(
         .without_weakening()
         for name in clusters
     }
+    if compares:
+        by_cluster = {
+            name: dataclasses.replace(by_cluster[name], compares_datasets=True) for name in clusters
+        }
     texts = {name: _format_file(plan, clusters, name, proposal) for name, proposal in by_cluster.items()}
     notes += dict.fromkeys(warning for proposal in by_cluster.values() for warning in proposal.warnings)
 
@@ -165,7 +174,7 @@ def write(
     for note in (
         *notes,
         *_check_overrides(plan, clusters),
-        *_list_differences(run, template, target, masks=masks),
+        *differences.list_notes(simulation, by_cluster[clusters[0]], target),
     ):
         session.note(note)
     return by_cluster
@@ -179,6 +188,23 @@ def _choose_clusters(plan: scenario.Scenario, named: Sequence[str]) -> list[str]
             short_name = name[:_SHOWN_CHARACTERS]
             raise Refused(f"{short_name!r} is not a valid cluster name; want 1 to 63 of a-z, 0-9 and -")
     return clusters
+
+
+def _check_comparable(plan: scenario.Scenario, clusters: Sequence[str], *, masks: bool) -> None:
+    """Raise Refused unless these clusters can get local-only baselines."""
+    spec = plan.training.spec
+    protections = {
+        "secure aggregation": masks,
+        "differential privacy": spec.privacy.differential_privacy or any(private.protections(plan)),
+        "spec.confidential": spec.confidential,
+    }
+    if protection := next((name for name, is_used in protections.items() if is_used), ""):
+        raise Refused(
+            "no handout was written, because with --compare the hub and the other sites receive each site's "
+            f"own model, which {protection} is meant to hide; omit --compare"
+        )
+    if not 2 <= len(clusters) < meta.MAXIMUM_SELECTOR_VALUES:
+        raise Refused(f"--compare needs 2 to {meta.MAXIMUM_SELECTOR_VALUES - 1} clusters; omit it")
 
 
 def _recognise_template(archive: bytes, digest: str) -> str:
@@ -208,37 +234,6 @@ def _copy_app(source: Path, archive: bytes, target: Path) -> None:
     for name, file in bundle.declared_files(source).items():  # such as a local base model
         (target / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(file, target / name)
-
-
-def _list_differences(run: Path, template: str, target: Path, *, masks: bool) -> list[str]:
-    """Return a note for each way in which the training on real edges differs from the simulation."""
-    notes = []
-    simulated_protection = outcomes.card(run).get("protection") or {}
-    if simulated_protection.get("masks") and not masks:
-        notes.append(
-            "the simulation had secure aggregation, and these files do not require it, so an edge with few "
-            f"people may refuse; to require it, remove {target} and add --masks"
-        )
-    if masks and template == "study":
-        notes.append(_MASKED_STUDY)
-    if template in _NOTES:
-        notes.append(_NOTES[template])
-    return notes
-
-
-def _find_run(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
-    """Return the last run that has completed with the project's app and settings, or raise Refused."""
-    current = scenario.configuration(plan)
-    for run in reversed(runs):
-        simulated = outcomes.card(run).get("configuration", {})
-        is_same = all(simulated.get(key) == current[key] for key in ("appDigest", "runConfig"))
-        if is_same and earlier_runs.read_json(run / outcomes.REPORT_FILE).get("state") == "Completed":
-            return run
-    raise Refused(
-        "the bounds come from a completed simulation with this app and these settings; run `hanse simulate "
-        f"{plan.directory}` first, or pass its results with --run. An app that stores no model gets no "
-        "handout, so its owners write their own policy"
-    )
 
 
 def _derive_training(
@@ -326,6 +321,7 @@ def _format_file(
         name=proposal.name,
         person=_describe_person(proposal),
         noise=_describe_noise_choice(proposal, len(clusters)),
+        comparisons=_ABOUT_COMPARISONS if proposal.compares_datasets else "",
         masks=_STEP_FOR_MASKS.format(entries=entries) if proposal.demands_masks else "",
     )
     return steps + yaml_text.dump(manifests)

@@ -67,10 +67,11 @@ async def follow(
     timeout: float | None = None,
     *,
     beside: Callable[[view.View], contextlib.AbstractAsyncContextManager[object]] = contextlib.nullcontext,
+    until: Callable[[Training], bool] = lambda training: False,
 ) -> Training:
     """Show a training's progress until it ends, and return it.
 
-    beside: uses the display meanwhile.
+    beside: uses the display meanwhile. until: returns earlier, as soon as this holds.
 
     Raises: Refused; Failed if it is deleted, or still runs after `timeout` seconds.
     """
@@ -88,7 +89,7 @@ async def follow(
                 try:
                     async for last in stream:
                         display.status(last.status)
-                        if last.has_ended:
+                        if last.has_ended or until(last):
                             return last
                 finally:
                     reminder.cancel()

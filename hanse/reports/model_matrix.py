@@ -83,8 +83,11 @@ def overall_of(run: Record) -> dict[str, float]:
 
 @dataclasses.dataclass(frozen=True)
 class Matrix:
+    """chosen_metric: the one by which the user wants the models compared; empty to let Hanse choose."""
+
     run: Record
     rivals: Rivals
+    chosen_metric: str = ""
 
     @functools.cached_property
     def clusters(self) -> list[str]:
@@ -122,9 +125,7 @@ class Matrix:
     @functools.cached_property
     def metric(self) -> str:
         """The one that decides who gains; empty without an evaluation."""
-        deciding = self.run.training.deciding_metric
-        names = {*class_metrics.general(self.metrics), *({deciding} & self.metrics.keys())}
-        return intervals.telling_metric(names, app_metrics.main(names, deciding))
+        return self.chosen_metric or intervals.choose_metric(self.metrics, self.run.training.deciding_metric)
 
     def estimate(
         self, model: EvaluatedModel, clusters: Sequence[str], metric: str
@@ -137,9 +138,8 @@ class Matrix:
             return None
         samples = self._samples(model, clusters)
         estimate = intervals.estimate(metric, samples)
-        if len(clusters) < 2 or (
-            intervals.is_average(metric) and all(cluster_sample.is_counted for cluster_sample in samples)
-        ):
+        is_average = intervals.is_average(metric) and all(sample.is_counted for sample in samples)
+        if len(clusters) < 2 or is_average or intervals.count_cases(metric, samples):
             return estimate
         if metric in model.overall and sorted(clusters) == self.measured_at(model, metric):
             return intervals.Estimate(model.overall[metric])
@@ -165,15 +165,21 @@ class Matrix:
         if not self.run.evaluations.keys() >= set(clusters):
             return None
         samples = self._samples(self.federated, clusters)
-        return sum(sample.rows for sample in samples) if all(s.is_counted for s in samples) else None
+        if all(sample.is_counted for sample in samples):
+            return sum(sample.rows for sample in samples)
+        return intervals.count_cases(self.metric, samples)
 
     def gain(self, other: EvaluatedModel, clusters: Sequence[str]) -> Gain | None:
         """Compare the federated model with another on the rows of these clusters."""
         ours, theirs = (self.estimate(model, clusters, self.metric) for model in (self.federated, other))
         if ours is None or theirs is None:
             return None
-        samples = (self._samples(model, clusters) for model in (self.federated, other))
-        difference = intervals.paired_difference(self.metric, *samples) or intervals.difference(ours, theirs)
+        samples = [self._samples(model, clusters) for model in (self.federated, other)]
+        difference = (
+            intervals.difference_of_cases(self.metric, *samples)
+            or intervals.paired_difference(self.metric, *samples)
+            or intervals.difference(ours, theirs)
+        )
         direction = self.run.training.direction(self.metric)
         if difference.limits is None or not direction.is_known:
             return Gain(difference, Verdict.UNKNOWN)

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from federation.api import reasons, release_words
+from federation.api.comparisons import REFERENCE_KEY
 from federation.api.reasons import TrainingPhase
 from federation.models.runs import Record
 from federation.models.training_view import Training
@@ -17,8 +18,6 @@ from hanse.reports import model_matrix
 MAXIMUM_CLUSTERS: Final = 8
 """The work grows with the square of the number of clusters. Beyond this, the user has to ask for it."""
 
-REFERENCE_KEY: Final = "first-model-is-reference"
-"""An app with this key in its run config compares its model with that of spec.model.from, row by row."""
 WITHOUT_KEY: Final = "train-without"
 """An app with this key can keep one cluster out of its training."""
 

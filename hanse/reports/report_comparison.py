@@ -15,6 +15,8 @@ from hanse.reports import report_cautions, report_sentence
 from hanse.reports.model_matrix import EvaluatedModel, Gain, Matrix, Verdict
 
 MAXIMUM_WARNINGS: Final = 24
+MAXIMUM_COLUMNS: Final = 6
+"""Of figures in one table. Paper cannot scroll, so a wider table continues below."""
 
 _VERDICTS: Final = {
     Verdict.BETTER: ("better", "better"),
@@ -101,14 +103,15 @@ def by_cluster(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         for name in matrix.clusters
     ]
     yield element("p", "The federated model on each cluster's evaluation rows:")
-    yield table_of(["cluster", "rows", *metrics], rows)
+    yield from _split_table(["cluster", "rows", *metrics], rows)
     estimates = (matrix.estimate(matrix.federated, [name], m) for name in matrix.clusters for m in metrics)
     methods = {estimate.method for estimate in estimates if estimate and estimate.method}
     about = f"Small figures are 95 % intervals: {'; '.join(sorted(methods))}."
     none = (
         "Hanse knows intervals for accuracy, and for mae and rmse from "
         f"{' and '.join(map(str, intervals.LEAST_PERSONS.values()))} persons on, if the app reports their "
-        "sums."
+        f"sums. Any other mean over cases gets one if the app reports {app_metrics.DEVIATION}NAME and "
+        f"{app_metrics.CASES}NAME beside it."
     )
     if matrix.is_by_time:
         none = _describe_blocks(matrix)
@@ -169,7 +172,16 @@ def _matrix(matrix: Matrix, metric: str) -> ET.Element:
         rows.append([label, *cells])
     order = f", {'higher' if direction.is_maximised else 'lower'} is better" if direction.is_known else ""
     caption = element("figcaption", f"{metric} of each model on each cluster's evaluation rows{order}")
-    return element("figure", caption, table_of(["model", *columns], rows), look="matrix")
+    return element("figure", caption, *_split_table(["model", *columns], rows), look="matrix")
+
+
+def _split_table(columns: Sequence[str], rows: Sequence[Sequence[Content]]) -> _Section:
+    """Yield tables of about equal width, each of which repeats the first column."""
+    count = len(columns) - 1
+    width = math.ceil(count / math.ceil(count / MAXIMUM_COLUMNS))
+    for start in range(1, len(columns), width):
+        part = slice(start, start + width)
+        yield table_of([columns[0], *columns[part]], ([row[0], *row[part]] for row in rows))
 
 
 def _gains(matrix: Matrix) -> ET.Element:

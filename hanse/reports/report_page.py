@@ -38,13 +38,16 @@ _Section = Iterator[ET.Element]
 def html(matrix: model_matrix.Matrix) -> str:
     """Return the report about a run whose record has its model. Raises: OSError."""
     run = matrix.run
-    title, answer = run.notes.name or run.training.full_name, report_sentence.summarize(matrix)
+    title = run.notes.name or run.training.full_name
     body = element("body", element("h1", title))
-    if answer:
-        body.append(element("p", answer, look="answer"))
+    openings = filter(None, (report_sentence.answer(matrix), report_sentence.describe(matrix)))
+    for text, look in zip(openings, ("answer", ""), strict=False):
+        body.append(element("p", text, look=look))
     body.extend(_unfinished(run))
     body.extend(report_comparison.cautions(matrix))
     metrics = _metric_names(run, matrix.metrics) if matrix.metrics else []
+    if matrix.chosen_metric:
+        metrics = list(dict.fromkeys([matrix.chosen_metric, *metrics]))
     exhibits = data_use.of_card(run.card).exhibits
     first_heading = "The owners' rules" if exhibits and not matrix.metrics else "Is federating worth it?"
     sections = {

@@ -1,4 +1,4 @@
-"""The sentence with which a report begins: what is predicted, from what, how well, and who gains. Pure."""
+"""The sentences with which a report begins: who gains, and what is predicted from what, how well. Pure."""
 
 from __future__ import annotations
 
@@ -14,12 +14,71 @@ from hanse.reports import model_matrix
 from hanse.reports.model_matrix import Gain, Matrix, Verdict
 
 _NAMED: Final = 4
+_VERBS: Final = {
+    Verdict.BETTER: ("gains", "gain"),
+    Verdict.WORSE: ("loses", "lose"),
+    Verdict.UNCLEAR: ("shows no clear difference", "show no clear difference"),
+}
 _PREDICTS: Final = re.compile(r"predicts (.+?)(?:, ((?:one of|a number).*?))?\.?$")
 """Finds the label and its values in a card's task. Cards and other people's apps have only that text."""
 
 
 def summarize(matrix: Matrix) -> str:
-    """Return the sentence; an empty text for a run without a model."""
+    """Return the answer and the description; an empty text for a run without a model."""
+    return f"{answer(matrix)} {describe(matrix)}".strip()
+
+
+def answer(matrix: Matrix) -> str:
+    """Return whether federating was worth it, in one or two sentences; empty without a comparison."""
+    gains = matrix.gains(None) if matrix.run.card else {}
+    if not gains:
+        return ""
+    unjudged = {name: gain for name, gain in gains.items() if gain.verdict is Verdict.UNKNOWN}
+    opening = f"Compared with training alone, by {matrix.metric} on each cluster's own rows,"
+    if len(unjudged) == len(gains):
+        groups = _group_differences(matrix, unjudged)
+    else:
+        groups = [(*words, _with(gains, verdict)) for verdict, words in _VERBS.items()]
+        if unjudged:
+            groups.append(("has no verdict", "have no verdict", list(unjudged)))
+    if missing := [name for name in matrix.clusters if name not in gains]:
+        groups.append(("was not compared", "were not compared", missing))
+    counts: list[str] = []
+    for singular, plural, names in groups:
+        subject = f"{len(names)} of {len(matrix.clusters)} clusters" if not counts else str(len(names))
+        counts.append(
+            f"{subject} {singular if len(names) == 1 else plural}" + (f" ({_and(names)})" if names else "")
+        )
+    first = f"{opening} {', '.join(counts[:-1])}{' and ' if counts[1:] else ''}{counts[-1]}{_limits(matrix)}."
+    if not unjudged:
+        return first
+    observed = _and([f"{signed(gain.difference.value)} at {name}" for name, gain in unjudged.items()])
+    if all(gain.difference.limits for gain in unjudged.values()):
+        caveat = f"Hanse does not know whether a higher {matrix.metric} is better"
+    else:
+        caveat = "without an interval, that may be chance"
+    return f"{first} The federated model's {matrix.metric} differs by {observed}, but {caveat}."
+
+
+def _group_differences(matrix: Matrix, gains: Mapping[str, Gain]) -> list[tuple[str, str, list[str]]]:
+    """Return the words and the clusters for each sign of an observed difference."""
+    direction = matrix.run.training.direction(matrix.metric)
+    higher, lower = ("a higher value", "a lower value")
+    if direction.is_known:
+        higher, lower = ("a better value", "a worse value")[:: 1 if direction.is_maximised else -1]
+    values = {name: round(gain.difference.value, 14) for name, gain in gains.items()}
+    groups = {
+        higher: [name for name, value in values.items() if value > 0],
+        lower: [name for name, value in values.items() if value < 0],
+    }
+    groups = dict(sorted(groups.items())) | {
+        "the same": [name for name, value in values.items() if not value]
+    }
+    return [(f"has {words}", f"have {words}", names) for words, names in groups.items()]
+
+
+def describe(matrix: Matrix) -> str:
+    """Return what the model predicts and how well; an empty text for a run without a model."""
     if not matrix.run.card:
         return ""
     if (use := data_use.of_card(matrix.run.card)).summary:
@@ -28,7 +87,7 @@ def summarize(matrix: Matrix) -> str:
     if use.without_reason:
         without += f" ({use.without_reason})"
     quality = _quality(matrix) + without + _against_baseline(matrix)
-    sentence = f"{_task(matrix.run)} {quality}; {_gains(matrix)}{_limits(matrix)}."
+    sentence = f"{_task(matrix.run)} {quality}{_gains_elsewhere(matrix)}."
     counted = detections.count(matrix.run.kept_phases)
     return f"{sentence} It finds {counted.describe_hits()}." if counted else sentence
 
@@ -116,28 +175,17 @@ def _against_baseline(matrix: Matrix) -> str:
     return f"; it {verb} always predicting {answer} ({sentences.number(baseline)}){unpredicted}{by_edge}"
 
 
-def _gains(matrix: Matrix) -> str:
+def _gains_elsewhere(matrix: Matrix) -> str:
+    """Compare with each own model on the rows of all clusters. `answer` has those of its owner."""
     shared = matrix.shared(matrix.metric)
-    at_home, everywhere = matrix.gains(None), matrix.gains(shared) if len(shared) > 1 else {}
-    if not at_home and not everywhere:
-        return "it has not been compared with the clusters' own models"
-    judged = {
-        name
-        for gains in (at_home, everywhere)
-        for name in gains
-        if gains[name].verdict is not Verdict.UNKNOWN
-    }
-    if not judged:
-        return "without intervals, the report cannot say who gains"
-    clauses = []
-    if _is_judged(everywhere):
-        same_rows = shared == matrix.measured_at(matrix.federated, matrix.metric)
-        place = "these rows" if same_rows else f"the rows of {rows_of(matrix, shared)}"
-        clauses.append(f"on {place} it is {_against_own_models(everywhere)}")
-    if _is_judged(at_home):
-        clauses.append(_at_home(at_home))
-    unjudged = [name for name in matrix.clusters if name not in judged]
-    return ", and ".join(clauses) + (f" (there is no verdict for {_and(unjudged)})" if unjudged else "")
+    everywhere = matrix.gains(shared) if len(shared) > 1 else {}
+    if not everywhere and not matrix.gains(None):
+        return "; it has not been compared with the clusters' own models"
+    if all(gain.verdict is Verdict.UNKNOWN for gain in everywhere.values()):
+        return ""
+    same_rows = shared == matrix.measured_at(matrix.federated, matrix.metric)
+    place = "these rows" if same_rows else f"the rows of {rows_of(matrix, shared)}"
+    return f"; on {place} it is {_against_own_models(everywhere)}"
 
 
 def _limits(matrix: Matrix) -> str:
@@ -157,19 +205,6 @@ def _against_own_models(gains: Mapping[str, Gain]) -> str:
         if (names := _with(gains, verdict))
     ]
     return ", but ".join(parts) or "not clearly better than any cluster's own model"
-
-
-def _at_home(gains: Mapping[str, Gain]) -> str:
-    parts = [
-        f"{_and(names)} {verb} on their own rows" if len(names) > 1 else f"{names[0]} {verb}s on its own rows"
-        for verb, verdict in (("gain", Verdict.BETTER), ("lose", Verdict.WORSE))
-        if (names := _with(gains, verdict))
-    ]
-    return ", while ".join(parts) or "no cluster clearly gains or loses on its own rows"
-
-
-def _is_judged(gains: Mapping[str, Gain]) -> bool:
-    return any(gain.verdict is not Verdict.UNKNOWN for gain in gains.values())
 
 
 def _with(gains: Mapping[str, Gain], verdict: Verdict) -> list[str]:

@@ -6,7 +6,8 @@ import dataclasses
 import functools
 from pathlib import Path
 
-from federation.models import data_use
+from federation.api import sentences
+from federation.models import app_metrics, data_use
 from federation.models.runs import Record
 from federation.system import durable, scratch
 from hanse.api_server import kube_api
@@ -30,7 +31,7 @@ FILE = "report.html"
 class Report:
     """Describes a written report.
 
-    summary: the sentence with which it begins; empty without a model.
+    summary: the sentences with which it begins; empty without a model.
     """
 
     path: Path
@@ -48,6 +49,7 @@ def write(
     compare: bool = False,
     leave_out: bool = False,
     timeout: float | None = None,
+    metric: str = "",
     hub_namespace: str = kube_api.HUB_NAMESPACE,
 ) -> Report:
     """Write the report about a simulation or about NAMESPACE/NAME.
@@ -55,6 +57,7 @@ def write(
     alone: show each cluster's own model. compare: train these even on a hub, or for many clusters.
     leave_out: also measure each cluster with a model that was trained without it.
     copies: any number counts as `compare`. timeout: for the trainings on a hub.
+    metric: the one that decides who gains (default: the main one, or one with an interval).
     """
     path = to or (source / FILE if isinstance(source, Path) else Path(f"{source.partition('/')[2]}-{FILE}"))
     if to is not None and (
@@ -81,6 +84,7 @@ def write(
             if isinstance(source, Path)
             else _fetched(session, source, place, hub_namespace)
         )
+        _check_metric(run, metric)
         if not alone or data_use.of_card(run.card).summary:  # a study has no model to compare
             rivals = model_matrix.Rivals()
         elif isinstance(source, Path):
@@ -94,13 +98,23 @@ def write(
         fair_rivals = fairness.drop_unfair_figures(run, rivals)
         if fair_rivals != rivals:
             session.note(fair_rivals.note)
-        matrix = model_matrix.Matrix(run, fair_rivals)
+        matrix = model_matrix.Matrix(run, fair_rivals, metric)
         text, summary = report_page.html(matrix), report_sentence.summarize(matrix)
     try:
         durable.replace(path, text.encode(errors="replace"))
     except OSError as error:
         raise Refused(f"{path}: {error.strerror}; choose another file with --to") from error
     return Report(path, summary)
+
+
+def _check_metric(run: Record, metric: str) -> None:
+    reported = {name for reply in run.evaluations.values() for name in reply.metrics}
+    choices = sorted(name for name in reported if not app_metrics.is_detail(name))
+    if metric and metric not in choices:
+        raise Refused(
+            f'no report was written, because no cluster has reported "{metric}" for this model; '
+            + (f"pass one of {sentences.listed(choices)} to --metric" if choices else "omit --metric")
+        )
 
 
 def _simulation(directory: Path) -> Record:

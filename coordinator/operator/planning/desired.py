@@ -377,6 +377,8 @@ def build_assignment(
         processes=client.processes,
         idle_seconds=spec.client.stop_after_idle_seconds or 0,
         discards_damaged_state=spec.client.on_state_loss is training_api.OnStateLoss.CONTINUE,
+        kept_metric=spec.model.keep.metric if spec.model.keep else "",
+        round_seconds=spec.round.deadline_seconds,
         generation=training.generation,
         evaluates=training.evaluates,
         packages=app.packages,

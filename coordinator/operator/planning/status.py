@@ -34,6 +34,7 @@ from federation.api import (
 )
 from federation.api import training as training_api
 from federation.models import training_status
+from federation.policy import rule_losses
 
 Condition = reasons.TrainingCondition
 Phase = reasons.TrainingPhase
@@ -348,6 +349,7 @@ def _conditions(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dic
         *_unused_clusters(snap),
         *_warn_of_sizes(snap),
         *_warn_of_clients(snap, plan),
+        *_warn_of_rules(snap, plan),
         *_masked(snap),
         *older_aggregators.build_conditions(snap, is_running=plan.stage in desired.ACTIVE),
         *_diverged(snap),
@@ -407,6 +409,24 @@ def _warn_of_clients(snap: snapshot.Snapshot, plan: desired.DesiredState) -> lis
         return []
     message = " ".join(finding.message for finding in findings)
     return [conditions.condition(Condition.CLIENT_WARNING, True, findings[0].reason, message)]
+
+
+def _warn_of_rules(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[dict[str, Any]]:
+    """Return what the owners' rules take away. It stays while no edge reports, and after the end."""
+    before, spec = snap.training.status.condition(Condition.RULE_WARNING), snap.training.spec
+    if before.type and (not snap.reports or plan.stage is desired.Stage.ENDED):
+        return [before.stored()]
+    kept_metric = spec.model.keep.metric if spec.model.keep else ""
+    needs = rule_losses.Needs(kept_metric, spec.round.deadline_seconds, desired.count_rounds(snap.training))
+    findings = [
+        f"At {sentences.listed(clusters, 3)}, {clause}."
+        for loss in rule_losses.Loss
+        if (clusters := sorted(name for name, report in snap.reports.items() if loss in report.losses))
+        for clause in rule_losses.describe([loss], needs)
+    ]
+    if not findings:
+        return []
+    return [conditions.condition(Condition.RULE_WARNING, True, Reason.LIMITED_BY_RULE, " ".join(findings))]
 
 
 def _masked(snap: snapshot.Snapshot) -> list[dict[str, Any]]:

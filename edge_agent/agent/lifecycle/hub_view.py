@@ -14,7 +14,9 @@ from edge_agent.agent.lifecycle import outcomes, public_facts, wording
 from edge_agent.agent.lifecycle.entries import Entry
 from edge_agent.agent.lifecycle.outcomes import Step
 from edge_agent.agent.lifecycle.states import Phase, State
+from edge_agent.policy import decision
 from federation.api.reasons import ClusterReason
+from federation.policy import rule_losses
 from federation.wire.assignment_states import AssignmentState
 
 
@@ -53,9 +55,13 @@ class HubView:
 
     def on_settled(self, entry: Entry) -> None:
         if entry.is_concealed:
-            self._publish(public_facts.build_report(entry.public_facts))
+            self._publish(entry, public_facts.build_report(entry.public_facts))
         else:
-            self._publish(_build_idling_report(entry))
+            self._publish(entry, _build_idling_report(entry))
+        if (sent := self._sent.get(entry.assignment.uid)) and sent.report.losses != _list_losses(entry):
+            sent.report = dataclasses.replace(sent.report, losses=_list_losses(entry))
+            if not sent.is_withheld:
+                self._send(sent.report)
         if entry.state is State.GONE:
             self._sent.pop(entry.assignment.uid, None)
         elif (sent := self._sent.get(entry.assignment.uid)) is not None:
@@ -78,19 +84,29 @@ class HubView:
         """Report an outcome, unless `on_settled` speaks for the client."""
         if entry.is_concealed:
             if outcome is Step.WITHDRAWN:  # the report precedes the removal of the assignment's files
-                self._publish(public_facts.build_report(entry.public_facts))
+                self._publish(entry, public_facts.build_report(entry.public_facts))
         elif not entry.stands_by:
             report = wording.describe_outcome(entry.assignment, outcome)
             is_exit = isinstance(outcome, outcomes.ClientCrashed)
-            self._publish(report if is_exit else wording.add_last_exit(report, entry.history.last_exit))
+            self._publish(
+                entry, report if is_exit else wording.add_last_exit(report, entry.history.last_exit)
+            )
 
-    def _publish(self, report: instructions.Report | None) -> None:
+    def _publish(self, entry: Entry, report: instructions.Report | None) -> None:
         if report is None:
             return
+        report = dataclasses.replace(report, losses=_list_losses(entry))
         sent = self._sent.get(report.uid)
         if sent is None or sent.report != report:
             self._sent[report.uid] = _Sent(report)
             self._send(report)
+
+
+def _list_losses(entry: Entry) -> tuple[str, ...]:
+    """They follow from the rule and the assignment alone, so a concealed client has no part in them."""
+    if not isinstance(entry.decision, decision.Allowed):
+        return ()
+    return entry.decision.list_losses(rule_losses.read_needs(entry.assignment))
 
 
 def is_route_open(entry: Entry) -> bool:

@@ -49,7 +49,8 @@ def check_form(
         yield api.Notice.METRICS_WITHHELD
     elif not request.metric_names:
         yield api.Notice.METRICS_POSTPONED if request.states_rounds else api.Notice.METRICS_NEED_ROUNDS
-    elif not reading.is_training(header):  # many apps measure nothing while they train
+    # Many apps measure nothing while they train, and the last round may release further names.
+    elif not reading.is_training(header) and request.metric_names == release.app_metrics:
         yield api.Notice.METRICS_UNLISTED
 
 

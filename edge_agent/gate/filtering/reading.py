@@ -128,9 +128,9 @@ def read_request(
             f"the arrays have {array_bytes:,} bytes, and release.maximumArrayBytes allows "
             f"{release.array_bytes:,}; use a smaller model or ask the edge's owner"
         )
-    has_metrics = is_last_round or release.metrics is api.MetricRounds.EACH_ROUND
+    metric_names = release.app_metrics if is_last_round else release.early_metrics
     unchanged = replies.Reply(arrays, passed=("arrays", *filter_names))
-    return Request(message, release, unchanged, release.app_metrics if has_metrics else (), examples)
+    return Request(message, release, unchanged, metric_names, examples)
 
 
 def _select_arrays(message: codec.OutgoingMessage, release: api.Release) -> Iterator[replies.Array]:

@@ -177,6 +177,9 @@ def _lines(document: dict[str, Any]) -> Iterator[str]:
             yield from (f"    {sha256}" for sha256 in package["hashes"] if document.get("reviewedTrainer"))
         for file in document["files"]:
             yield f"  {tables.plain(file['name'])}, {sentences.size(file['bytes'])}"
+    if document.get("losses"):
+        yield "What the rule takes away from the training:"
+        yield from (f"  {tables.plain(clause)}." for clause in document["losses"])
     if "leaves" in document:
         yield "What can leave:"
         yield from (f"  {tables.plain(sentence)}" for sentence in document["leaves"])

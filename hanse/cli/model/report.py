@@ -38,6 +38,13 @@ def report(
             f"NAME-{writing.FILE}).",
         ),
     ] = None,
+    metric: Annotated[
+        str,
+        typer.Option(
+            metavar="NAME",
+            help="The metric that decides who gains (default: the main one, or one that has an interval).",
+        ),
+    ] = "",
     no_alone: Annotated[bool, typer.Option("--no-alone", help="Do not train local-only baselines.")] = False,
     compare: Annotated[
         bool,
@@ -106,6 +113,7 @@ def report(
         compare=compare,
         leave_out=leave_out,
         timeout=timeout,
+        metric=metric,
         hub_namespace=hub_namespace,
     )
     width = min(shutil.get_terminal_size((_LINE_CHARACTERS, 0)).columns, _LINE_CHARACTERS)

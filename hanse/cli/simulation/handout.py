@@ -23,6 +23,14 @@ def handout(
         bool,
         typer.Option("--masks", help="Use secure aggregation, so that the hub sees only the edges' sums."),
     ] = False,
+    compare: Annotated[
+        bool,
+        typer.Option(
+            "--compare",
+            help="Let the owners' approval also cover `hanse report --compare` and `hanse datasets compare`. "
+            "Other sites then receive each site's own model.",
+        ),
+    ] = False,
     purpose: Annotated[str, typer.Option(help="What the training is for (default: its spec.purpose).")] = "",
     run: Annotated[
         Path | None, typer.Option(help="The simulation's results (default: the latest).", metavar="DIR")
@@ -38,9 +46,11 @@ def handout(
     Examples:
         # Prepare a simulated project for three sites, with secure aggregation
         hanse handout trial zurich cleveland budapest --masks
+        # Prepare it so that the report can say whether federating was worth it
+        hanse handout trial --compare
     """
     proposed = handouts.write(
-        options.session(), project, clusters or (), masks=masks, purpose=purpose, run=run
+        options.session(), project, clusters or (), masks=masks, purpose=purpose, run=run, compares=compare
     )
     target, invited = project / handouts.DIRECTORY, (f"--cluster {name}" for name in proposed)
     lines = [
@@ -50,4 +60,9 @@ def handout(
         f"send      each owner their invitation, and their file in {target / handouts.OWNERS}",
         f"start     {suggestions.command('apply', shlex.quote(str(target)))}",
     ]
+    if compare:
+        rule = next(iter(proposed.values())).rule
+        namespace, _, name = rule["approvedWith"].partition("/")
+        lines.append(f"compare   {suggestions.command('report', rule['approvedWith'], '--compare')}")
+        lines.append(f"          {suggestions.command('datasets', 'compare', name, '-n', namespace)}")
     output.result(form, "\n".join(lines), {"path": str(target), "clusters": list(proposed)})

@@ -13,15 +13,25 @@ import asyncio
 import copy
 import dataclasses
 import math
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from edge_agent.policy import private_data
 from federation.analytics.reader import notation
-from federation.api import dataset, dataset_privacy, manifests, meta, policy, sentences, validation
+from federation.api import (
+    comparisons,
+    dataset,
+    dataset_privacy,
+    manifests,
+    meta,
+    policy,
+    sentences,
+    validation,
+)
 from federation.api.text import globs
-from federation.apps import owner_settings
+from federation.apps import bundle, owner_settings
+from federation.apps import comparison as comparison_app
 from federation.kube import client
 from hanse.api_server import kube_api
 from hanse.edge.datasets import uploads
@@ -34,7 +44,7 @@ _DATA_FIELDS: Final = frozenset(
 )
 _RULE_FIELDS: Final = frozenset(
     {"name", "effect", "approval", "trainings", "creators", "purposes", "datasets", "apps", "packages"}
-    | {"runConfig", "strategies", "privacy", "limits", "release", "schedule"}
+    | {"runConfig", "strategies", "privacy", "limits", "release", "schedule", "approvedWith"}
 )
 _LIMITS: Final = (
     ("minimumPersons", owner_settings.MINIMUM_PERSONS, owner_settings.DEFAULT_MINIMUM_PERSONS),
@@ -54,6 +64,7 @@ class Proposal:
     data: the spec of the EdgeDataset, without name and volume. rule: that of the EdgePolicy.
     person: the column that a file proposes for spec.columns.person. `data` lacks it.
     warnings: what a file would have lowered, and what it lowers.
+    compares_datasets: the policy also has the rule of `derive_comparison_rule`.
     """
 
     name: str
@@ -61,6 +72,7 @@ class Proposal:
     rule: Mapping[str, Any]
     person: str = ""
     warnings: tuple[str, ...] = ()
+    compares_datasets: bool = False
 
     @property
     def claim(self) -> str:
@@ -125,7 +137,9 @@ class Proposal:
         if person and "allow" in columns:  # the training still groups its rows by that column
             columns["allow"] = sorted({*columns["allow"], person})
         data = {field: value for field, value in data.items() if value != {} or field == "privacy"}
-        return Proposal(self.name, data, self.rule, person or self.person, (*self.warnings, *warnings))
+        return dataclasses.replace(
+            self, data=data, person=person or self.person, warnings=(*self.warnings, *warnings)
+        )
 
     def to_manifests(
         self, directory: Path | None = None, namespace: str = edge_manifests.NAMESPACE
@@ -133,9 +147,12 @@ class Proposal:
         """Return the EdgeDataset and the EdgePolicy, or raise Refused. directory: None for the claim."""
         in_claim = {"persistentVolumeClaim": {"claimName": self.claim}}
         volume = {"hostPath": {"path": str(directory)}} if directory else in_claim
+        rules = [dict(self.rule)]
+        if self.compares_datasets:
+            rules.append(derive_comparison_rule(self.name, self.rule["approvedWith"]))
         specs = {
             "EdgeDataset": {"name": self.name, "volume": volume, **self.data},
-            "EdgePolicy": {"rules": [dict(self.rule)]},
+            "EdgePolicy": {"rules": rules},
         }
         head, names = {"apiVersion": meta.API_VERSION}, {"name": self.name, "namespace": namespace}
         documents = [{**head, "kind": kind, "metadata": {**names}, "spec": specs[kind]} for kind in specs]
@@ -144,21 +161,60 @@ class Proposal:
         return documents
 
 
+def derive_comparison_rule(name: str, training: str) -> dict[str, Any]:
+    """Return the rule that lets the approval of a training cover `hanse datasets compare` on its dataset.
+
+    No `release` can carry histograms, so the rule pins the app. It also fixes the settings, because counts in
+    bins that the hub can move would show single values.
+    """
+    comparison = comparisons.name_dataset_comparison(name)
+    return {
+        "name": comparison,
+        "trainings": [{"namespace": training.partition("/")[0], "name": comparison}],
+        "datasets": [name],
+        "apps": {"digests": [bundle.pack(comparison_app.DIRECTORY).digest]},
+        "runConfig": {"fixed": dict(comparisons.DATASET_SETTINGS)},
+        "approval": "Manual",
+        "approvedWith": training,
+    }
+
+
 def read(file: Path, name: str) -> Proposal:
     """Return a file's proposal, or raise Refused or ManifestError.
 
     It drops the metadata, because an annotation can be an approval.
     """
     match manifests.load_file(file):
-        case [dataset.EdgeDataset(spec=data), policy.EdgePolicy(spec=policy.EdgePolicySpec(rules=[rule]))]:
-            fault = _find_fault(name, data, rule)
+        case [
+            dataset.EdgeDataset(spec=data),
+            policy.EdgePolicy(spec=policy.EdgePolicySpec(rules=[rule, *further_rules])),
+        ]:
+            fault = _find_fault(name, data, rule) or _check_comparisons(data, rule, further_rules)
         case _:
             fault = "is not an EdgeDataset with one rule"
     if fault:
         raise Refused(f"{file} {fault}, so nothing was offered; check the name, or ask the file's author")
     fields = {key: value for key, value in data.manifest(defaults=False).items() if key != "volume"}
     warnings = tuple(_describe_weak_choices(data.privacy, rule))
-    return Proposal(name, fields, rule.manifest(defaults=False), warnings=warnings).without_weakening()
+    return Proposal(
+        name, fields, rule.manifest(defaults=False), warnings=warnings, compares_datasets=bool(further_rules)
+    ).without_weakening()
+
+
+def _check_comparisons(
+    data: dataset.EdgeDatasetSpec, rule: policy.PolicyRule, further_rules: Sequence[policy.PolicyRule]
+) -> str:
+    """Return the fault of a file that lets one approval cover more than `hanse handout --compare` does."""
+    if rule.approved_with is None:
+        return "is not an EdgeDataset with one rule" if further_rules else ""
+    if rule.run_config is not None:  # with a pinned digest, the approval would cover code that nobody reviews
+        return "sets both approvedWith and runConfig"
+    if rule.privacy is not None or data.privacy is not None:
+        return "allows comparisons, which would show what its privacy settings hide"
+    expected = policy.PolicyRule.model_validate(derive_comparison_rule(data.name, rule.approved_with))
+    if list(further_rules) not in ([], [expected]):
+        return "has a second rule that does not pin this version's comparison of datasets"
+    return ""
 
 
 def _find_fault(name: str, data: dataset.EdgeDatasetSpec, rule: policy.PolicyRule) -> str:
@@ -209,6 +265,11 @@ def _describe_weak_choices(
     privacy: dataset_privacy.DatasetPrivacy | None, rule: policy.PolicyRule
 ) -> Iterator[str]:
     """Yield what a file chooses that the owner must agree to."""
+    if rule.approved_with is not None:
+        yield (
+            f"your approval of {rule.approved_with} will also cover its comparisons, in which other sites "
+            "receive a model of your data alone, and the hub receives histograms of your columns"
+        )
     if rule.packages is not None:
         yield "the rule lets the app bring packages, which are code that no review shows"
     if rule.privacy is not None and rule.privacy.trainer is not None:

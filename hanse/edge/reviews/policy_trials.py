@@ -36,6 +36,7 @@ from federation.apps import bundle, lock_summary
 from federation.apps import config as app_config
 from federation.apps import lock as locks
 from federation.kube import client
+from federation.policy import rule_losses
 from federation.system import scratch
 from hanse.api_server import kube_api
 from hanse.apps import blobs, cache, packing, resolver, signature_files
@@ -148,6 +149,13 @@ def _from_files(session: Session, paths: Sequence[Path], namespace: str) -> _Edg
             f"this test skips {titles}, because the agent decides only by Hanse's own resources; "
             "a standalone edge refuses a folder with other objects"
         )
+    for entry in loaded:  # neither a cluster nor a standalone edge would accept it
+        for rule in entry.resource.spec.rules if isinstance(entry.resource, policy.EdgePolicy) else ():
+            if rule.omits_known_members:
+                raise Refused(
+                    f'in rule "{rule.name}" of EdgePolicy {entry.resource.name}, '
+                    f"privacy.secureAggregation.knownMembers {policy.MISSING_KNOWN_MEMBERS}"
+                )
     for directory in filter(Path.is_dir, paths):
         for note in manifests.about_unlisted(directory, loaded):
             session.note(note)
@@ -322,6 +330,8 @@ def run(
         eventual = with_keys
     if isinstance(eventual, decision.Allowed):
         document["settings"] = _describe_settings(eventual, policies)
+        needs = rule_losses.read_needs(assignment)
+        document["losses"] = rule_losses.describe(eventual.list_losses(needs), needs)
         node_config = offers.declared(dataset).node_config if dataset else {}
         approval_request = reviews.build_approval_request(
             request,

@@ -96,6 +96,11 @@ def _scope(rule: api.PolicyRule) -> Iterator[str]:
 def _conditions(rule: api.PolicyRule) -> Iterator[str]:
     is_manual = rule.approval is api.Approval.MANUAL
     yield "Each waits for your approval." if is_manual else "They run without your approval."
+    if is_manual and rule.approved_with:
+        yield (
+            f"Your approval of {rule.approved_with} also covers the listed trainings that compare it, so "
+            "other sites can receive this site's model."
+        )
     if rule.schedule:
         yield f"They run only during {_one_of(rule.schedule.windows)}."
     if limits := rule.limits:

@@ -58,6 +58,8 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     assert f"{third} has no figure for the models “{first} alone”, “{second} alone”. PolicyDenied" in page
     assert f"“{second} alone” could be better without its gate: release.arrays omits" in page
     assert report(clusters, tmp_path / "again.html") == page
+    compared = [item for item in clusters.get(HUB, "ft", NAMESPACE) if NAME in item["metadata"]["name"]]
+    assert all(trainings.over(item["status"]) for item in compared), "a refused baseline must not wait"
 
     clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE)
     trainings.eventually(

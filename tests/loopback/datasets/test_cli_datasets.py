@@ -86,6 +86,8 @@ def test_data_sets_are_listed_and_found(cluster: Terminal, tmp_path: pathlib.Pat
 class ComparisonCompleter(threading.Thread):
     """Completes each training of a namespace with a document that has the next of these ages at one site."""
 
+    NAMESPACE = "comparisons"
+
     def __init__(self, cluster: Terminal, store: pathlib.Path, ages: list[int]) -> None:
         super().__init__(daemon=True)
         self._cluster, self._store, self._ages = cluster, store, ages
@@ -97,14 +99,14 @@ class ComparisonCompleter(threading.Thread):
     async def _complete(self) -> None:
         done: set[str] = set()
         async with await client.Client.connect(self._cluster.kubeconfig) as api:
-            async for status in _trainings(api, "comparisons"):
+            async for status in _trainings(api, self.NAMESPACE):
                 uid = status["metadata"]["uid"]
                 if uid in done:
                     continue
                 done.add(uid)
                 self.specs.append(status["spec"])
                 await api.replace_status(
-                    KIND, status["metadata"]["name"], "comparisons", self._status(len(done))
+                    KIND, status["metadata"]["name"], self.NAMESPACE, self._status(len(done))
                 )
                 if len(done) == len(self._ages):
                     return
@@ -132,6 +134,34 @@ async def _trainings(api: client.Client, namespace: str) -> Any:
         async for present in changes:
             for training in present.values():
                 yield training
+
+
+class ComparisonRefuser(ComparisonCompleter):
+    NAMESPACE = "refusals"
+
+    def _status(self, number: int) -> dict[str, Any]:
+        refusal = {
+            "name": "boston",
+            "state": "Refused",
+            "reason": "PolicyDenied",
+            "message": "A rule denies it.",
+        }
+        stranger = {"name": "ulm", "state": "Excluded", "reason": "DatasetNotOffered"}
+        return {"phase": "Waiting", "clusters": [refusal, stranger]}
+
+
+def test_a_refused_comparison_leaves_no_waiting_training(cluster: Terminal, tmp_path: pathlib.Path) -> None:
+    cluster.put(resources.namespace("refusals"))
+    hub = ComparisonRefuser(cluster, tmp_path, [0])
+    hub.start()
+
+    refused = cluster.hanse("datasets", "compare", "ecg", "-n", "refusals", "--timeout", "60")
+
+    hub.join()
+    assert refused.exit_code == 1 and "too few owners allow it. A rule denies it." in " ".join(
+        refused.stderr.split()
+    )
+    assert not cluster.do(lambda api: api.list(KIND, "refusals")).items
 
 
 def test_a_comparison_is_a_training_and_is_compared_with_the_last(

@@ -46,6 +46,10 @@ _PRIVATE = {
     "rule": {"release": {"epsilon": "10", "metrics": "Never"}},
     "dataset": {"privacy": {"unit": "Record", "epsilon": "50", "parts": 2, "turnSeconds": APP_SECONDS + 1}},
 }
+_ACCURACY_IN_EACH_ROUND = {
+    "rule": {"release": {"metrics": "LastRound", "eachRoundMetrics": ["accuracy"]}},
+    "assignment": {"rounds": 9},
+}
 _APPROVED = {
     "rule": {"approval": "Manual"},
     "annotations": {policy.APPROVAL_ANNOTATION: "lab/study,lab/other"},
@@ -59,6 +63,9 @@ AT_THE_GATE = {
     "release.filters": GateLimit([{"name": "not-installed"}]),
     "release.metrics": GateLimit("Never", lambda answer: "accuracy" not in answer.metrics),
     "release.metricNames": GateLimit(["loss"], lambda answer: "accuracy" not in answer.metrics),
+    "release.eachRoundMetrics": GateLimit(
+        ["loss"], lambda answer: "accuracy" not in answer.metrics, lax=_ACCURACY_IN_EACH_ROUND
+    ),
     "release.metricDecimals": GateLimit(1, lambda answer: answer.metrics["accuracy"] == 0.1),
     "release.metricRecord": GateLimit("scores", lambda answer: "metrics" not in answer.content),
     "release.maximumArrayBytes": GateLimit("1k"),

@@ -8,7 +8,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from edge_agent.policy import decision
-from federation.api import app_packages, policy
+from federation.api import app_packages, approvals, policy
 from federation.apps import signatures
 from tests.fakes import owned_edge
 from tests.fakes.owned_edge import DIGEST, OwnedEdge
@@ -105,6 +105,17 @@ def test_a_training_needs_no_approval_only_if_its_rule_says_so(owned: OwnedEdge)
     assert isinstance(owned.decide(), decision.Allowed)
     owned.set(rule={"approval": "Manual"})
     assert owned.decide().reason == "ApprovalNeeded"
+
+
+@sets(rule={"approvedWith": "lab/study"})
+def test_an_approval_covers_the_comparisons_that_the_rule_lists(owned: OwnedEdge) -> None:
+    listed = [{"namespace": "lab", "name": name} for name in ("study", "study-alone-north")]
+    owned.set(rule={"approval": "Manual", "trainings": listed})
+    verdict = approvals.Verdict(result="Approved", terms=owned.decide().terms, at=owned_edge.NOW)
+    owned.set(annotations={approvals.ANNOTATION: approvals.annotation_of([verdict])})
+    assert isinstance(owned.decide(uid="u2", name="study-alone-north"), decision.Allowed)
+    owned.set(rule={"approvedWith": None})
+    assert owned.decide(uid="u2", name="study-alone-north").reason == "ApprovalNeeded"
 
 
 @sets(rule={"apps": {"signedBy": ["board"]}})

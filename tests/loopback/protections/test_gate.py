@@ -71,6 +71,13 @@ def test_an_installed_filter_gets_its_settings(
         in_release({"metrics": "Never"}, {}, {}),
         in_release({"metrics": "EachRound"}, {"accuracy": 0.1235}, {"accuracy": 0.1235}),
         in_release({"metricNames": ["age"]}, {}, {"age": 61}),
+        in_release(
+            {"metricNames": ["age", "accuracy"], "eachRoundMetrics": ["age"]},
+            {"age": 61},
+            {"age": 61, "accuracy": 0.1235},
+        ),
+        in_release({"eachRoundMetrics": ["age"]}, {}, {"accuracy": 0.1235}),
+        in_release({"metrics": "Never", "eachRoundMetrics": ["accuracy"]}, {}, {}),
         in_release({"metricDecimals": 1}, {}, {"accuracy": 0.1}),
     ],
 )

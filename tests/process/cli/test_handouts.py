@@ -8,15 +8,13 @@ from pathlib import Path
 
 import pytest
 import yaml
+from safetensors.numpy import load_file
 
 import hanse
 from federation.api import meta
-from tests.fakes import handouts
 from tests.process.cli.handout_steps import simulate, type_command
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
-
-WITH_TORCH = [pytest.mark.torch, pytest.mark.full]
 
 
 @pytest.fixture(scope="module")
@@ -47,7 +45,7 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
     (rule,) = policy["rules"]
     assert (rule["approval"], rule["privacy"]) == ("Manual", {"secureAggregation": {"knownMembers": 4}})
     (model,) = project.parent.glob("hanse-runs/*/model.safetensors")
-    assert int(rule["release"]["maximumArrayBytes"]) < model.stat().st_size
+    assert {*load_file(model)} < {*rule["release"]["arrays"]} and "eachRoundMetrics" not in rule["release"]
     assert text.count("#     hanse ") == 4
     assert "hanse gate trust a=KEY c=KEY d=KEY" in text
     training = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]
@@ -63,6 +61,8 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
         ((), "state it with --purpose"),
         (("../a", "--purpose", "Wear"), "is not a valid cluster name"),
         (("a", "b", "--masks", "--purpose", "Wear"), "minimum"),
+        (("--masks", "--compare", "--purpose", "Wear"), "omit --compare"),
+        (("a", "--compare", "--purpose", "Wear"), "needs 2 to 63 clusters"),
     ],
 )
 def test_a_faulty_request_writes_nothing(project: Path, words: tuple[str, ...], sentence: str) -> None:
@@ -84,34 +84,10 @@ def test_other_settings_need_another_simulation(project: Path, tmp_path: Path) -
     training = shutil.copytree(project, tmp_path / "wear") / "training.yaml"
     training.write_text(training.read_text().replace('ignore: ""', "ignore: age"))
     refusal = type_command(project.parent, "handout", training.parent, "--purpose", "Wear", status=2)
-    assert "with this app and these settings" in refusal
-
-
-@pytest.mark.promise("Each template trains under the rules of its handout")
-@pytest.mark.parametrize(
-    ("options", "words"),
-    [
-        pytest.param({"template": "sklearn"}, ["--masks"], id="sklearn", marks=pytest.mark.slow),
-        pytest.param({}, [], id="example", marks=pytest.mark.full),
-        pytest.param({"template": "xgboost"}, [], id="xgboost", marks=WITH_TORCH),
-        pytest.param({"template": "torch"}, ["--masks"], id="torch", marks=WITH_TORCH),
-        pytest.param({"template": "torch", "private": True}, [], id="private", marks=WITH_TORCH),
-        pytest.param({"template": "images"}, [], id="images", marks=[*WITH_TORCH, pytest.mark.timeout(900)]),
-    ],
-)
-def test_a_template_trains_under_its_handout(tmp_path: Path, options: dict, words: list[str]) -> None:
-    project = hanse.new(tmp_path / "wear", **options)
-    if options.get("template") == "images":
-        type_command(tmp_path, "app", "lock", project / "app")
-    first = simulate(tmp_path, project, "--keep", "first")
-
-    type_command(tmp_path, "handout", project, "--purpose", "Wear", "--run", first["results"], *words)
-
-    second = simulate(tmp_path, handouts.accept(project))
-    assert second["arrays"].keys() == first["arrays"].keys()
-    before, after = (card["metrics"][-1]["values"] for card in (first, second))
-    name = "accuracy" if options else "error"
-    assert after[name] == pytest.approx(before[name], abs=0.15)
+    assert 'had spec.app.runConfig.ignore "" (the project has "age")' in " ".join(refusal.split())
+    (run,) = project.parent.glob("hanse-runs/wear-*")
+    refusal = type_command(tmp_path, "handout", training.parent, "--purpose", "Wear", "--run", run, status=2)
+    assert "spec.app.runConfig.ignore" in refusal and "--run" not in refusal
 
 
 def test_an_owner_who_tests_a_handout_reads_what_the_hub_can_learn(project: Path) -> None:

@@ -32,9 +32,9 @@ def test_the_tutorial_for_a_table_prints_what_its_page_shows(tmp_path: Path) -> 
     (tmp_path / "simulations").symlink_to(tutorials.ROOT / "simulations")
     printed = follow(page, tmp_path)
     quoted = re.findall(r"^> (.*)", (tutorials.ROOT / "docs" / page).read_text("utf-8"), re.MULTILINE)
-    answer = " ".join(without_decimals(quoted)).partition(";")[0]  # verdicts may vary
-    assert answer
-    assert answer in " ".join(without_decimals(printed))
+    opening = r"(.+ own rows,).* (The model predicts [^;]+)"  # verdicts may vary
+    for words in re.match(opening, " ".join(without_decimals(quoted))).groups():
+        assert words in " ".join(without_decimals(printed))
     (report,) = tmp_path.glob("hanse-runs/*/report.html")
     assert "confusion, zurich" in report.read_text("utf-8")
 

@@ -18,7 +18,7 @@ from hanse.session.session import Session
 from hanse.simulation import budget_plans, summary
 from hanse.simulation.local import checkpoints
 from hanse.ui import trainings
-from tests.fakes import private_data, waiting
+from tests.fakes import handouts, private_data, waiting
 from tests.process import federations, hubs, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
@@ -138,3 +138,37 @@ async def test_a_running_client_gives_way_to_copies_and_never_returns(tmp_path: 
         "DatasetUnavailable",
     )
     assert (tmp_path / "logs/edge-1.log").read_text().count('"client started"') == 2
+
+
+def write_scans(place: Path, old: str, new: str) -> Path:
+    """Return a project with two copies at each edge, and with one change to its app."""
+    project = handouts.write_scans(place, ("aarau", "bern", "chur"))
+    app = project / "app/scans.py"
+    app.write_text(app.read_text().replace("[:20]", "[:9]").replace("[20:]", "[9:]").replace(old, new))
+    metrics = '[{name: dice}, {name: error, maximum: "20"}]'
+    privacy = f"{{unit: Record, parts: 2, replyTime: WhenReady, metrics: {metrics}}}"
+    (project / "edges/privacy.yaml").write_text(privacy)
+    training = project / "training.yaml"
+    training.write_text(re.sub(r"  model:\n(    .*\n)+", "", training.read_text()))
+    return project
+
+
+def test_a_metric_that_one_site_lacks_is_compared_on_the_others(tmp_path: Path) -> None:
+    lacking = '**({"error": 7} if context.node_config["partition-id"] else {})'
+    project = write_scans(tmp_path, '"error": errors.mean()', lacking)
+
+    assert simulated(tmp_path, project, "--private")["privacy"]["withoutPrivacy"]["error"] == 7
+
+
+@pytest.mark.promise("A private simulation in which most copies fail has no result")
+@pytest.mark.parametrize(
+    ("code", "kind", "counts"),
+    [('    arrays = ArrayRecord({"size": Array(read', "train", "12"), ("    errors =", "evaluate", "6")],
+)
+def test_a_simulation_fails_if_most_copies_do(tmp_path: Path, code: str, kind: str, counts: str) -> None:
+    project = write_scans(tmp_path, code, f"    assert len(read(context)) == 50\n{code}")
+
+    run = running.simulate(tmp_path, project, "--private", module="hanse.cli.main")
+
+    assert (run.process.returncode, run.report["state"]) == (1, "Failed"), run.diagnostics()
+    assert f"failed in {counts} of their {counts} {kind} replies" in run.report["message"]

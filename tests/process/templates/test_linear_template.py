@@ -121,11 +121,31 @@ def test_masks_give_the_same_model_and_auc(plain: tuple, study: Path, tmp_path: 
     assert "The updates were masked" in report(results, alone=False)[1]
 
 
-def test_under_a_release_it_averages_and_weighs_by_evaluation_rows(
-    plain: tuple, study: Path, tmp_path: Path
+def test_one_owners_release_lets_the_sums_leave(plain: tuple, study: Path, tmp_path: Path) -> None:
+    shutil.copy(plain[1] / "files/found-columns.json", study / "app/columns.json")
+    declare_examples(
+        study / "edges/edge-1/site.yaml", '      release: {arrays: ["*"], replyIntervalSeconds: 0}\n'
+    )
+
+    results, _ = simulate(tmp_path, study, "--pool")
+
+    assert np.abs(coefficients(results) - coefficients(plain[1])).max() < 1e-9
+
+
+@pytest.mark.parametrize(
+    "limit",
+    [
+        'arrays: ["*"], clipNorm: "9"',
+        pytest.param('arrays: ["*"], roundTo: "0.001"', marks=pytest.mark.full),
+        pytest.param('arrays: ["*"], clipNorm: "5000"', marks=pytest.mark.full),
+        pytest.param("arrays: [coef, intercept, columns]", marks=pytest.mark.full),
+    ],
+)
+def test_under_a_release_that_changes_sums_it_averages_and_weighs_by_evaluation_rows(
+    plain: tuple, study: Path, tmp_path: Path, limit: str
 ) -> None:
     site = study / "edges/edge-1/site.yaml"
-    release = '{arrays: ["*"], metrics: EachRound, metricNames: [accuracy], replyIntervalSeconds: 0}'
+    release = f"{{{limit}, metrics: EachRound, metricNames: [accuracy], replyIntervalSeconds: 0}}"
     declare_examples(site, f"      release: {release}\n")
 
     results, card = simulate(tmp_path, study, "--set", "spec.app.runConfig.num-server-rounds=4")

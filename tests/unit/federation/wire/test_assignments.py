@@ -35,6 +35,9 @@ ASSIGNMENT = assignments.Assignment(
     failed=True,
     processes=2,
     idle_seconds=30,
+    discards_damaged_state=True,
+    kept_metric="dice",
+    round_seconds=600,
     packages=app_packages.Summary(("numpy",), 1000),
 )
 

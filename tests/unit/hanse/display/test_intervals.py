@@ -1,5 +1,6 @@
 """Intervals agree with published values, and cover the truth as often as they claim."""
 
+import math
 import statistics
 from typing import Any
 
@@ -9,7 +10,7 @@ import pytest
 from federation.analytics.training import model_metrics
 from federation.analytics.training.schema import Schema
 from federation.models import round_history
-from hanse.display import intervals, report_scores
+from hanse.display import intervals, report_scores, student
 from hanse.display.intervals import Sample
 
 
@@ -144,3 +145,48 @@ def test_clusters_together_have_the_error_of_all_their_rows() -> None:
 )
 def test_no_interval_is_made_up(metric: str, rows: int, metrics: dict[str, float]) -> None:
     assert limits(metric, rows, **metrics) is None
+
+
+def to_sample(cases: list[float]) -> intervals.Sample:
+    spread = {"hanse.sd.dice": statistics.stdev(cases), "hanse.cases.dice": len(cases)}
+    return intervals.Sample({"dice": statistics.mean(cases), **spread}, rows=999, is_counted=False)
+
+
+@pytest.mark.promise("The intervals of a mean over cases equal scipy's")
+def test_means_over_cases_have_the_intervals_of_scipy() -> None:
+    """The limits are those of scipy's `ttest_1samp` and `ttest_ind(equal_var=False)`."""
+    north, south = to_sample([0.91, 0.62, 0.85, 0.77, 0.4]), to_sample([0.55, 0.6, 0.35])
+    alone = to_sample([0.5, 0.31, 0.44, 0.52, 0.2])
+
+    assert intervals.estimate("dice", [north]).limits == pytest.approx((0.4559894118, 0.9640105882), abs=1e-9)
+    assert intervals.estimate("dice", [north, south]).limits == pytest.approx(
+        (0.4625336335, 0.7999663665), abs=1e-9
+    )
+    assert intervals.difference_of_cases("dice", [north], [alone]).limits == pytest.approx(
+        (0.0559250332, 0.5760749668), abs=1e-9
+    )
+
+
+@pytest.mark.parametrize(
+    ("degrees", "of_scipy"),
+    [
+        (1, 12.7062047362),
+        (2, 4.3026527297),
+        (3.7, 2.8675207072),
+        (9999, 1.9602012636),
+        (1000000, 1.9599663568),
+    ],
+)
+def test_students_quantiles_are_those_of_scipy(degrees: float, of_scipy: float) -> None:
+    assert student.quantile(0.975, degrees) == pytest.approx(of_scipy, rel=1e-9)
+
+
+@pytest.mark.parametrize(
+    "change",
+    [{"hanse.cases.dice": count} for count in (0, 1, 2.5, math.inf)]
+    + [{"hanse.sd.dice": deviation} for deviation in (-0.1, math.nan, 1e200)],
+    ids=str,
+)
+def test_an_impossible_spread_gives_no_interval(change: dict[str, float]) -> None:
+    sample = intervals.Sample({**to_sample([0.4, 0.6]).metrics, **change}, rows=2)
+    assert intervals.estimate("dice", [sample]) == intervals.Estimate(0.5)

@@ -55,15 +55,17 @@ def compared(directory: Path, rows: int, metric: str = "accuracy") -> Matrix:
 
 def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path) -> None:
     assert report_sentence.summarize(compared(tmp_path, 100)) == (
+        "Compared with training alone, by accuracy on each cluster's own rows, 1 of 2 clusters gains "
+        "(bern), 1 loses (chur) and 0 show no clear difference. "
         "The model predicts kind (one of 2 classes) from beak and wing, with accuracy 0.900 (95 % interval "
         "0.851 to 0.934) on 200 evaluation rows of all clusters; on these rows it is better than the own "
-        "model of bern, and bern gains on its own rows, while chur loses on its own rows."
+        "model of bern."
     )
 
 
 def test_a_task_in_other_words_is_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(USE, "task", "classification: tells images of cat, dog apart")
-    assert report_sentence.summarize(compared(tmp_path, 100)).startswith(
+    assert report_sentence.describe(compared(tmp_path, 100)).startswith(
         "The model (classification: tells images of cat, dog apart) has been trained, with accuracy 0.900"
     )
 
@@ -76,27 +78,73 @@ def test_no_release_is_blamed_for_an_edge_that_holds_out_nobody(tmp_path: Path) 
 
 @pytest.mark.promise("A report claims no gain that its intervals do not support")
 def test_the_same_figures_from_few_rows_prove_nothing(tmp_path: Path) -> None:
-    assert report_sentence.summarize(compared(tmp_path, 5)).endswith(
-        "it is not clearly better than any cluster's own model, and no cluster clearly gains or loses on its "
-        "own rows."
-    )
+    summary = report_sentence.summarize(compared(tmp_path, 5))
+    assert "0 of 2 clusters gain, 0 lose and 2 show no clear difference (bern and chur)." in summary
+    assert summary.endswith("it is not clearly better than any cluster's own model.")
 
 
 def test_a_lower_error_is_better(tmp_path: Path) -> None:
     sentence = report_sentence.summarize(compared(tmp_path, 2000, "mae"))
-    assert sentence.endswith("chur gains on its own rows, while bern loses on its own rows.")
+    assert "1 of 2 clusters gains (chur), 1 loses (bern)" in sentence
 
 
 def test_a_metric_without_an_interval_gets_a_matrix_and_no_verdict(tmp_path: Path) -> None:
     page = words(compared(tmp_path, 100, "dose"))
-    assert "the report cannot say who gains" in page
+    assert "1 of 2 clusters has a higher value (bern), 1 has a lower value (chur)" in page
     assert "bern alone 0.600 0.700 0.500" in page
     assert "is better" not in page
 
 
+def with_cases(**values: float) -> dict[str, Reply]:
+    """As under an egress policy, the count of examples is the declared one."""
+    spread = {
+        "hanse.sd.dice": 0.1,
+        "hanse.cases.dice": 12,
+        "hanse.sd.dice/liver": 0.1,
+        "hanse.cases.dice/liver": 8,
+    }
+    return {
+        name: Reply("Reported", examples=TRAINED, metrics={"dice": value, "dice/liver": 1 - value, **spread})
+        for name, value in values.items()
+    }
+
+
+def test_any_mean_with_a_spread_gets_verdicts_also_if_the_user_chooses_it(tmp_path: Path) -> None:
+    run = run_of(tmp_path, with_cases(bern=0.6, chur=0.6, sion=0.6))
+    own_values = {"bern": 0.85, "chur": 0.82, "sion": 0.62}
+    rivals = Rivals({name: EvaluatedModel(with_cases(**{name: value})) for name, value in own_values.items()})
+
+    assert (
+        words(Matrix(run, rivals))
+        .partition(" lab/study ")[2]
+        .partition(". ")[0]
+        .endswith(
+            "by dice on each cluster's own rows, 0 of 3 clusters gain, 2 lose (bern and chur) and 1 shows "
+            "no clear difference (sion)"
+        )
+    )
+    assert "2 of 3 clusters gain (bern and chur)" in report_sentence.answer(Matrix(run, rivals, "dice/liver"))
+    assert "on 36 evaluation rows" in report_sentence.describe(Matrix(run, rivals))
+
+
+def test_a_wide_matrix_continues_below_so_that_a_print_has_every_column(tmp_path: Path) -> None:
+    values = {f"site-{number:02}": 0.5 for number in range(14)}
+    rivals = Rivals({name: EvaluatedModel(replies(100, **values)) for name in values})
+
+    page = report_page.html(Matrix(run_of(tmp_path, replies(100, **values)), rivals))
+
+    headers = [re.findall('scope="col">([^<]*)', table) for table in page.split("<table>")]
+    parts = [header[1:] for header in headers if header[:1] == ["model"]]
+    assert max(map(len, parts)) <= 6
+    assert [name for part in parts for name in part] == ["all clusters", *values]
+
+
 def test_the_size_that_a_gate_declares_makes_no_interval(tmp_path: Path) -> None:
     page = words(compared(tmp_path, TRAINED))
-    assert "the report cannot say who gains" in page
+    assert "1 of 2 clusters has a better value (bern), 1 has a worse value (chur)" in page
+    assert (
+        "differs by +0.200 at bern and -0.100 at chur, but without an interval, that may be chance." in page
+    )
     assert "There are no intervals for bern, chur" in page
 
 
@@ -107,7 +155,7 @@ def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -
     }
     page = words(Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9, sion=0.1)), Rivals(own)))
     assert "on the rows of bern and chur it is better than the own model of bern" in page
-    assert "(there is no verdict for chur and sion)" in page
+    assert "and 2 were not compared (chur and sion)." in page
     assert "sion has no figure for the model “bern alone”. Its owner refuses." in page
     assert "No model “sion alone”. Its owner refuses." in page
 
@@ -115,7 +163,7 @@ def test_missing_cells_have_their_reasons_and_stay_out_of_sums(tmp_path: Path) -
 def test_an_own_model_that_a_gate_has_held_back_is_named_in_the_first_sentence(tmp_path: Path) -> None:
     own = {"bern": EvaluatedModel(replies(100, bern=0.5, chur=0.5), limits=("Clipped",))}
     matrix = Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9)), Rivals(own))
-    assert report_sentence.summarize(matrix).endswith("; the rules of bern have held back its own model.")
+    assert report_sentence.answer(matrix).endswith("; the rules of bern have held back its own model.")
     assert "“bern alone” could be better without its gate: updates reach release.clipNorm" in words(matrix)
 
 
@@ -205,7 +253,7 @@ def test_the_figures_of_release_020_are_shown_if_the_data_are_gone(tmp_path: Pat
 
     page = words(Matrix(run, alone_in_simulation.compare(Session(), run, None, is_asked=False)))
 
-    assert "bern gains on its own rows" in page
+    assert "1 of 2 clusters gains (bern)" in page
     assert "An earlier version of Hanse has measured this model only on the rows of its own cluster." in page
 
 
@@ -227,6 +275,6 @@ def test_a_personalized_model_is_compared_only_where_it_was_trained(
         matrix.run, report={"state": "Completed", **matrix.run.report, "sharedModel": shared_model}
     )
     page = words(Matrix(matrix.run, fairness.drop_unfair_figures(run, matrix.rivals)))
-    assert "bern gains on its own rows" in page
+    assert "1 of 2 clusters gains (bern)" in page
     assert ("better than the own model" not in page) == is_personalized
     assert ("may keep personal layers" in page) == is_personalized

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from edge_agent.policy import combining, decision
-from federation.api import validation
+from federation.api import comparisons, validation
 from federation.api.errors import ManifestError
 from federation.kube import object_watch
 from federation.models.runs import Record
@@ -133,5 +133,5 @@ def test_a_rule_for_one_training_does_not_allow_its_comparison(tmp_path: Path) -
 
 
 def test_long_names_stay_distinct() -> None:
-    names = {alone_on_hub.name_of("t" * 52, cluster) for cluster in ("bonn", "ulm")}
+    names = {comparisons.name_baseline("t" * 52, cluster) for cluster in ("bonn", "ulm")}
     assert [len(name) for name in names] == [52, 52]

@@ -14,14 +14,14 @@ import numpy as np
 from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from federation.tables import measuring, reading, records, survey, usage
+from federation.tables import exact_sums, measuring, reading, records, survey, usage
 from federation.tables.cells import Floats
 from federation.tables.disclosure import errors, training
 from federation.tables.disclosure.persons import Persons
 from federation.tables.schema import Schema
 from federation.tables.settings import Settings
 
-from . import features, model, options
+from . import features, model, options, sums
 
 app = ClientApp(mods=[errors.redact])
 table_at = cache(reading.read)
@@ -42,9 +42,19 @@ def train(message: Message, context: Context) -> Message:
     config: Mapping[str, Any] = message.content.config_records["config"]
     examples, withheld = _training_examples(context, schema)
     metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld, schema)})
+    totals = {}
+    if config["wants-sums"] and (add_up := getattr(model, "sums", None)):
+        totals = add_up(weights, examples.features, examples.targets)
+    if survey.SUMS in message.content:  # the hub has sent their shapes
+        if config["wants-scores"]:
+            held_out = _divide(context.node_config, context, schema).held_out
+            totals["scores"] = held_out.count_scores(predicted(weights, held_out.features, schema), schema)
+        return exact_sums.reply(message, totals, metrics)
     reply = RecordDict({"metrics": metrics})
-    if config["wants-sums"] and (sums := getattr(model, "sums", None)):
-        reply[survey.SUMS] = records.of(sums(weights, examples.features, examples.targets))
+    if totals:
+        reply[survey.SUMS] = records.of(totals)
+    if sums.PROBE in message.content:
+        reply[sums.PROBE] = records.of(sums.MARKS)
     if config["wants-model"]:
         weights = model.train(weights, examples, context.run_config, config["server-round"])
     reply["arrays"] = records.pack(weights, schema)
@@ -88,7 +98,7 @@ def predicted(weights: records.Weights, inputs: Floats, schema: Schema) -> Float
 
 def _receive(message: Message, context: Context) -> tuple[records.Weights, Schema]:
     options.read(context.run_config, context.node_config)  # an older Hanse stops here, and says why
-    return records.unpack(message.content.array_records["arrays"])
+    return records.unpack(sums.read_model(message))
 
 
 def _training_examples(context: Context, schema: Schema) -> tuple[training.Examples, list[int]]:

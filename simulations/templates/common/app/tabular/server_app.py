@@ -12,11 +12,11 @@ from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
 from federation.apps.errors import NoResult
-from federation.tables import measuring, reading, records, survey, usage
+from federation.tables import exact_sums, measuring, reading, records, survey, usage
 from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
 
-from . import client_app, features, model, options
+from . import client_app, features, model, options, sums
 
 app = ServerApp()
 COLUMNS = Path(__file__).parents[1] / "columns.json"  # if the app has this file, the edges are not asked
@@ -40,8 +40,11 @@ class Strategy(FedAvg):
         self.names: dict[int, str] = {}
         self.withheld: dict[str, list[int]] = {}  # by edge; empty until it has sent more than errors
         self.causes: dict[str, training.Cause] = {}  # by edge that stays out
-        self.grid: Any = None  # only during an evaluation, because a snapshot cannot hold it
-        self.is_measured = self.needs_every_edge = False
+        self.grid: Any = None  # only while replies are awaited, because a snapshot cannot hold it
+        self.is_measured = self.has_flags = self.needs_every_edge = False
+        self.is_evaluated = False  # the edges were asked to evaluate the final model
+        self.sends_shapes = False  # see `sums`
+        self.scores: tuple[list[int], Any] = [], None  # the nodes that have sent histograms, and their sum
         self.losses: list[float] = []  # of the held-out rows, after each round
 
     def new_weights(self) -> records.Weights:
@@ -72,14 +75,21 @@ class Strategy(FedAvg):
         self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
     ) -> list[Message]:
         # A gate may let metrics leave only in the last round. Then the training must get there.
-        if self.fit and self.fit.is_converged and self.is_measured:
+        if self.fit and self.fit.is_converged and self.is_measured and self.has_flags:
             raise Converged
+        if self.is_idle(server_round):
+            return []
         config["wants-sums"] = bool(self.fit and self.fit.gets_sums is not False)
         config["wants-model"] = not (self.fit and self.fit.gets_sums)
         messages = super().configure_train(
             server_round, records.pack(self.weights, self.schema), config, grid
         )
-        self.names = survey.edge_names(grid)
+        for message in messages:
+            if self.sends_shapes:
+                message.content = self.request_sums(server_round)
+            elif self.fit and self.fit.gets_sums is None:
+                message.content[sums.PROBE] = sums.new_probe()
+        self.names, self.grid = survey.edge_names(grid), grid
         self.needs_every_edge = getattr(grid, "needs_every_node", False)
         return [
             message
@@ -87,9 +97,47 @@ class Strategy(FedAvg):
             if self.names.get(message.metadata.dst_node_id) != self.config["train-without"]
         ]
 
+    def is_idle(self, server_round: int) -> bool:
+        """Whether the model is final, and only waits for the metrics of the last round."""
+        is_final = self.fit and self.fit.is_converged and self.is_evaluated
+        return bool(is_final and server_round < self.config["num-server-rounds"])
+
+    def list_sums(self) -> records.Weights:
+        """Return zeros for what is asked by shape. For the final model, that is a histogram of scores."""
+        if self.fit.is_converged:
+            return {} if self.positive is None else {"scores": np.zeros((2, measuring.BINS), int)}
+        no_rows = np.zeros((0, self.weights["coef"].shape[1]))
+        no_targets = np.zeros(0, int if self.schema.classes else float)
+        return dict(self.fit.sums(self.weights, no_rows, no_targets))
+
+    def request_sums(self, server_round: int) -> RecordDict:
+        zeros = self.list_sums()
+        wishes = {"wants-sums": not self.fit.is_converged, "wants-scores": "scores" in zeros}
+        config = ConfigRecord({"server-round": server_round, **wishes})
+        return sums.request(records.pack(self.weights, self.schema), config, zeros)
+
+    def add_sums(self, server_round: int, replies: list[Message], grid: Grid) -> records.Weights:
+        """Return the sums over the replies' edges; nothing if a gate does not let them leave unchanged."""
+        if not self.sends_shapes:
+            total = survey.total(replies)
+            if total or self.fit.gets_sums is not None or not sums.has_exact_probes(replies):
+                return total
+            content, nodes = self.request_sums(server_round), _list_nodes(replies)
+            answers = grid.send_and_receive([Message(content, node, "train") for node in nodes])
+            replies = [answer for answer in answers if answer.has_content()]
+            if _list_nodes(replies) != nodes:
+                return {}
+        reals = [name for name, zeros in self.list_sums().items() if zeros.dtype.kind == "f"]
+        total = exact_sums.add_up(replies, reals)
+        if self.sends_shapes and not total:
+            raise NoResult("an owner's egress policy has begun to clip or withhold the sums; train again")
+        self.sends_shapes = bool(total)
+        return total
+
     def aggregate_train(
         self, server_round: int, replies: Iterable[Message]
     ) -> tuple[ArrayRecord | None, None]:
+        grid, self.grid = self.grid, None
         replies = [reply for reply in replies if reply.has_content()]
         for name in sorted({*self.names.values()} - {self.config["train-without"]}):
             self.withheld.setdefault(name, [])
@@ -98,6 +146,7 @@ class Strategy(FedAvg):
         metrics: list[Mapping[str, Any]] = [
             reply.content.metric_records.get("metrics", {}) for reply in replies
         ]
+        self.has_flags = all(edge_metrics.keys() - {"num-examples"} for edge_metrics in metrics)
         withheld = {}
         for reply, edge_metrics in zip(replies, metrics, strict=True):
             edge = self.names[reply.metadata.src_node_id]
@@ -106,14 +155,17 @@ class Strategy(FedAvg):
                 self.causes[edge] = training.read_cause(edge_metrics)
         usage.warn_of_withholding(self.use, self.schema, withheld)
         self.withheld |= withheld
-        nodes = sorted(reply.metadata.src_node_id for reply in replies)
-        nodes = [node for node in nodes if withheld[self.names[node]] != [training.STAYS_OUT]]
+        nodes = [node for node in _list_nodes(replies) if withheld[self.names[node]] != [training.STAYS_OUT]]
         if not nodes:
             explanation = usage.explain_absence(self.causes.values(), len(self.withheld))
             raise NoResult(f"each edge refuses, because {explanation}")
         if self.causes and self.needs_every_edge:
             raise NoResult(usage.describe_refusal(self.causes, len(self.withheld)))
-        if self.fit and (stepped := self.fit.step(self.weights, survey.total(replies), nodes)):
+        total = self.add_sums(server_round, replies, grid) if self.fit else {}
+        if self.fit and self.fit.is_converged:
+            self.scores = _list_nodes(replies), total.get("scores")
+            self.fit.nodes = [node for node in self.fit.nodes if self.names.get(node) not in self.causes]
+        elif self.fit and (stepped := self.fit.step(self.weights, total, nodes)):
             self.weights = stepped
         else:
             updates = [
@@ -127,6 +179,9 @@ class Strategy(FedAvg):
     def configure_evaluate(
         self, server_round: int, arrays: ArrayRecord, config: ConfigRecord, grid: Grid
     ) -> list[Message]:
+        if self.is_idle(server_round):
+            return []
+        self.is_evaluated = bool(self.fit and self.fit.is_converged)
         # No summary leaves under masks, and no array of an evaluation.
         config["wants-scores"] = self.positive is not None and bool(self.answers.summaries)
         messages = list(
@@ -140,6 +195,8 @@ class Strategy(FedAvg):
     def aggregate_evaluate(self, server_round: int, replies: Iterable[Message]) -> MetricRecord | None:
         grid, self.grid = self.grid, None
         replies = [reply for reply in replies if reply.has_content()]
+        if grid is None:  # the round was idle
+            return None
         measured: list[Mapping[str, Any]] = [
             reply.content.metric_records.get("metrics", {}) for reply in replies
         ]
@@ -148,13 +205,14 @@ class Strategy(FedAvg):
         if "loss" in metrics:
             self.losses.append(metrics["loss"])
         is_last = server_round == self.config["num-server-rounds"] or (self.fit and self.fit.is_converged)
-        if "sensitivity" in metrics and is_last and not self.answers.summaries:
+        scores = self.scores[1] if self.scores[0] == _list_nodes(replies) else None
+        if "sensitivity" in metrics and is_last and not (self.answers.summaries or self.sends_shapes):
             question = RecordDict({"arrays": records.pack(self.weights, self.schema)})
             nodes = [reply.metadata.src_node_id for reply in replies]
             replies = grid.send_and_receive([Message(question, node, "query.scores") for node in nodes])
-        if (sums := survey.total(replies)) and self.positive is not None:
+        if (scores := survey.total(replies).get("scores", scores)) is not None and self.positive is not None:
             usage.note_joined_scores(self.use)
-            metrics |= measuring.of_histograms(sums["scores"], self.schema, self.positive)
+            metrics |= measuring.of_histograms(scores, self.schema, self.positive)
         return self.to_record(metrics) if metrics else None
 
     def evaluate_on_hub(self, server_round: int, arrays: ArrayRecord) -> MetricRecord | None:
@@ -183,6 +241,10 @@ class Strategy(FedAvg):
     def test_table(self) -> reading.Table | None:
         settings = dataclasses.replace(Settings.of(self.config), label=self.schema.label, limits=limits.NONE)
         return client_app.table_at(self.test_set, settings) if self.test_set else None
+
+
+def _list_nodes(replies: Iterable[Message]) -> list[int]:
+    return sorted(reply.metadata.src_node_id for reply in replies)
 
 
 @app.main()

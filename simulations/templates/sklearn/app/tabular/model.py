@@ -73,6 +73,8 @@ def sums(weights: Weights, features: Floats, targets: npt.NDArray[Any]) -> Weigh
 class Fit:
     """Finds the optimum at the hub. gets_sums: None until the first replies show it."""
 
+    sums = staticmethod(sums)  # without rows, they give the hub the shapes
+
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self.penalty, self.steps, self.nodes = settings["penalty"], 0, list[int]()
         self.gets_sums: bool | None = None
@@ -138,8 +140,8 @@ class Fit:
             )
         else:
             use["notes"].append(
-                "An edge's rule lets no sums leave, so each edge took gradient steps, and the hub averaged "
-                "the models. The result is near the pooled model only if the edges are alike."
+                "An edge's rule lets no sums leave unchanged, so each edge took gradient steps, and the hub "
+                "averaged the models. The result is near the pooled model only if the edges are alike."
             )
         if self.gets_sums and self.is_absent.any():
             absent = ", ".join(np.array(schema.classes)[self.is_absent])

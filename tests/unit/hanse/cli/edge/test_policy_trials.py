@@ -65,6 +65,20 @@ def test_a_packed_training_gets_the_same_answer(policy_test, tmp_path):
     assert policy_test([FILTERED], training=packed) == policy_test([FILTERED])
 
 
+def test_it_says_what_the_rule_takes_away_until_the_owner_takes_the_advice(policy_test):
+    keep = ("--set", "spec.model.keep={metric: loss, mode: Min}")
+    text = " ".join(policy_test([{"name": "late", "release": {}}], *keep).split())
+    assert 'takes away from the training: release.metrics withholds "loss"' in text
+    assert "takes away" not in policy_test(
+        [{"name": "late", "release": {"eachRoundMetrics": ["loss"]}}], *keep
+    )
+
+
+def test_a_rule_without_known_members_is_refused_as_an_edge_would(policy_test):
+    text = policy_test([{"name": "masked", "privacy": {"secureAggregation": {}}}], code=2)
+    assert "knownMembers is missing" in " ".join(text.split())
+
+
 def test_a_refusal_has_its_cause(policy_test):
     assert "allows at most 2 rounds" in policy_test([{"name": "short", "limits": {"rounds": 2}}], code=1)
     assert "offers no dataset lungs" in policy_test([FILTERED], "--set", "spec.dataset=lungs", code=1)

@@ -37,6 +37,8 @@ EXAMPLES: list[tuple[dict[str, Any], str]] = [
     ({"release": {"epsilon": "1"}}, "at most epsilon 1"),
     ({"schedule": {"windows": ["Mon 1:00-2:00"]}}, "only during Mon 1:00-2:00"),
     ({"approval": "Automatic"}, "run without your approval"),
+    ({"approved_with": "lab/a"}, "approval of lab/a also covers"),
+    ({"release": {"eachRoundMetrics": ["loss"]}}, "In each earlier round, only loss can leave"),
     ({"app_output": "Allow"}, "prints and logs leaves"),
     ({"run_config": {"fixed": {"label": "sick"}}}, 'The setting label takes only "sick".'),
 ]
