@@ -63,7 +63,7 @@ _SECTIONS = {
             "edge.approvals:approve", "Review, approve or reject trainings at your edge.", connects=True
         ),
         "policy": Entry("edge.policies:app", "Test your edge's policy, or stop a training there."),
-        "audit": Entry("edge.audit:app", "Show, verify and report on an edge's audit log."),
+        "audit": Entry("edge.audit:app", "Show, verify, archive and report on an edge's audit log."),
         "gate": Entry("edge.gate:app", "Manage the keys of your edge's gate."),
         "leave": Entry("edge.leave:leave", "Leave the federation.", connects=True),
     },

@@ -18,8 +18,11 @@ from hanse.session.session import Session
 
 _CONFIGURATION = "/var/lib/hanse-gate/config.json"
 
+Program = tuple[str, str, str]
+"""The command that starts a module in the gate's container. Its last word is the module."""
 
-def run(session: Session, namespace: str, program: str, arguments: Sequence[str]) -> dict[str, Any]:
+
+def run(session: Session, namespace: str, program: Program, arguments: Sequence[str]) -> dict[str, Any]:
     """Return the JSON object that a module prints, which gets the gate's settings before the arguments.
 
     Raises: Refused, also with the text that the object has under `refused`.
@@ -33,21 +36,23 @@ def run(session: Session, namespace: str, program: str, arguments: Sequence[str]
     return answer
 
 
-def _on_machine(machine: machines.Machine, program: str, arguments: Sequence[str]) -> dict[str, Any]:
+def _on_machine(machine: machines.Machine, program: Program, arguments: Sequence[str]) -> dict[str, Any]:
     if not agent_status.is_running(machine.at):
         raise Refused(f"the agent does not run; {machine.how_to_start}")
     settings = str(machine.at.agent.routes / gate_process.CONFIG_NAME)
-    command = interpreter.command(program, settings, *arguments, python=machine.read_status().python)
+    command = interpreter.command(program[-1], settings, *arguments, python=machine.read_status().python)
     done = subprocess.run(command, capture_output=True, text=True, cwd="/", umask=0o077, **machine.as_agent())
     return {"refused": done.stderr.strip()[-500:]} if done.returncode else dict(json.loads(done.stdout))
 
 
-async def _in_pod(session: Session, namespace: str, program: str, arguments: Sequence[str]) -> dict[str, Any]:
+async def _in_pod(
+    session: Session, namespace: str, program: Program, arguments: Sequence[str]
+) -> dict[str, Any]:
     pods = (await session.api.list("Pod", namespace, labels=join_progress.AGENT_PODS)).items
     pod = next((pod["metadata"]["name"] for pod in pods if _runs_gate(pod)), None)
     if pod is None:
         raise Refused(f"no gate runs in namespace {namespace}; see `hanse doctor --cluster`")
-    command = ("python3", "-m", program, _CONFIGURATION, *arguments)
+    command = (*program, _CONFIGURATION, *arguments)
     output = containers.output_of(session.api, namespace, pod, command, container="gate")
     answer: dict[str, Any] = json.loads(b"".join([block async for block in output]))
     return answer

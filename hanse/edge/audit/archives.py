@@ -17,7 +17,7 @@ from hanse.edge.audit import audit_sources
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
-_PROGRAM = "edge_agent.gate.archived_lines"
+_PROGRAM = ("python3", "-m", "edge_agent.gate.archived_lines")
 
 
 @dataclasses.dataclass(frozen=True)

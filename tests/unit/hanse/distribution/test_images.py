@@ -202,6 +202,7 @@ PROGRAMS_OF_THE_AGENTS_IMAGE = (
     *(f"edge_agent.{name}.__main__" for name in ("gate", "fetch", "packages", "parts")),
     "edge_agent.__main__",
     "edge_agent.client.network_check",
+    "edge_agent.gate.archived_lines",
     "edge_agent.gate.key_replacement",
     "federation.audit.__main__",
     "federation.trust.pinning",  # for `hanse doctor`
