@@ -478,7 +478,7 @@ def test_an_edge_joins_and_leaves(cluster: Terminal, tmp_path: pathlib.Path) -> 
     """Everything of the agent is applied; after leaving, the owner's objects are there and nothing else."""
     joined = cluster.hanse(*JOIN, "--apply", "--timeout", "1")
     assert joined.exit_code == 1, joined.output  # there is no kubelet here, so no agent
-    assert "24 objects applied; the agent starts in namespace learning" in joined.stderr
+    assert "26 objects applied; the agent starts in namespace learning" in joined.stderr
     cluster.put(claim("patients", "learning"))
     assert "the agent is not connected after 1 s; it keeps trying" in joined.stderr
     assert cluster.get("Deployment", "hanse-agent", "learning")
@@ -668,7 +668,7 @@ def test_an_edge_that_has_joined_is_upgraded_with_all_its_settings(cluster: Term
     assert json.loads(printed["ConfigMap", "hanse-agent"]["data"]["config.json"])["log_level"] == "DEBUG"
 
     upgraded = cluster.hanse("join", *options)
-    assert "23 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
+    assert "25 objects applied; the agent starts in namespace settled" in upgraded.stderr, upgraded.output
     stored = cluster.get("ConfigMap", "hanse-agent", "settled")
     assert stored is not None
     settings = json.loads(stored["data"]["config.json"])
@@ -836,7 +836,7 @@ def test_what_would_prevent_the_agents_pod_is_told_before_anything_is_applied(cl
     )
     assert "maximum memory usage per Container is 100Mi, but limit is 512Mi" in refused.stderr
     assert cluster.get("ConfigMap", "hanse-agent", "tight") is None
-    assert "24 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
+    assert "26 objects applied" in cluster.hanse(*arguments, "--skip-checks").stderr
     failure = {
         "type": "ReplicaFailure", "status": "True", "reason": "FailedCreate", "message": "pods are forbidden",
     }  # fmt: skip
