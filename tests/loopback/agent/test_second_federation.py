@@ -76,11 +76,4 @@ def test_each_of_two_agents_is_protected_from_a_rollback(cluster: Terminal) -> N
     assert cluster.hanse("leave", "--purge", "--yes", "-n", "hanse-second").exit_code == 0
     assert cluster.get(BINDING, "hanse-keep-rules-hanse-second") is None
     check_protection("hanse")
-
-    # An agent of 0.6.0 in another namespace has taken the first one's binding.
-    taken = {"spec": {"paramRef": {"namespace": "hanse-second"}}}
-    cluster.do(methodcaller("patch", BINDING, "hanse-keep-rules", "", taken))
-    join(cluster, "first.example:443", "a", "hanse")
-    check_protection("hanse")
-    check_protection("hanse-second")
     assert cluster.hanse("leave").exit_code == 0

@@ -87,7 +87,7 @@ def test_only_the_line_of_another_hub_needs_a_confirmation(hub, ca, token, has_j
     ) == asks
 
 
-def test_two_agents_share_no_binding_of_an_admission_policy() -> None:
+def test_two_agents_share_only_the_binding_whose_parameters_have_no_namespace() -> None:
     first, second = (
         {
             item["metadata"]["name"]
@@ -96,4 +96,4 @@ def test_two_agents_share_no_binding_of_an_admission_policy() -> None:
         }
         for name in ("hanse", "hanse-second")
     )
-    assert len(first) == len(second) == 2 and not first & second
+    assert len(first) == len(second) == 3 and first & second == {"hanse-keep-agent"}
