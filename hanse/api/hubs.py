@@ -161,7 +161,7 @@ class Hub:
         with calls.session(self._cluster) as session:
             full_names = [session.training_name(name, self._namespace) for name in dict.fromkeys(names)]
             plan = session.run(trainings.deletion, full_names)
-            session.reporter.progress("\n".join(plan.lines()))
+            session.reporter.progress("\n".join(plan.lines(session)))
             session.run(trainings.delete, plan)
 
     # ---- the federation ----

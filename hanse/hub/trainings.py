@@ -6,7 +6,7 @@ import asyncio
 import contextlib
 import dataclasses
 import difflib
-from collections.abc import AsyncGenerator, Callable, Iterator, Mapping, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Any
 
 from federation.api import ending_words, reasons
@@ -205,10 +205,8 @@ class Deletion:
     """What `delete` removes: each training, and the ConfigMap that was packed for it alone, if any."""
 
     trainings: Sequence[tuple[Training, str | None]]
-    stop_commands: Mapping[str, str]
-    """By a training's full name, the command that stores its last round."""
 
-    def lines(self) -> Iterator[str]:
+    def lines(self, session: Session) -> Iterator[str]:
         yield "this deletes:"
         for training, packed_app in self.trainings:
             ends = "" if training.has_ended else "; its pods stop, and it cannot be resumed"
@@ -218,7 +216,8 @@ class Deletion:
                 rounds = last_copy.list_unstored_rounds(spec, training.status)
                 yield f"  its finished {last_copy.name_rounds(rounds)}, for which no model is stored"
                 if last_copy.stores_model_at_stop(spec, training.status):
-                    yield f"    to store it, first run `{self.stop_commands[training.full_name]}`"
+                    stop = session.command("trainings", "stop", training.full_name)
+                    yield f"    to store that model, first run `{stop}`"
             if packed_app:
                 yield f"  configmap {training.namespace}/{packed_app}, its packed app"
         yield "stored models are kept"
@@ -227,11 +226,7 @@ class Deletion:
 async def deletion(session: Session, names: Sequence[str]) -> Deletion:
     """Return what would be deleted with these trainings. Raises: Refused if one does not exist."""
     trainings = [await get(session, name) for name in names]
-    full_names = (training.full_name for training in trainings)
-    return Deletion(
-        [(training, await _own_app(session, training)) for training in trainings],
-        {name: session.command("trainings", "stop", name) for name in full_names},
-    )
+    return Deletion([(training, await _own_app(session, training)) for training in trainings])
 
 
 async def delete(session: Session, plan: Deletion) -> None:

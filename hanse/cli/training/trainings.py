@@ -292,7 +292,7 @@ def delete(
     session = options.session()
     names = [session.training_name(name, namespace) for name in dict.fromkeys(typed_names)]
     plan = session.run(trainings.deletion, names)
-    session.reporter.progress("\n".join(plan.lines()))
+    session.reporter.progress("\n".join(plan.lines(session)))
     output.confirm("Delete this?", yes=yes)
     session.run(trainings.delete, plan)
     output.result(form, f"deleted {', '.join(names)}", {"deleted": names})
