@@ -71,7 +71,7 @@ def assign(
     key = privacy.record_key
     try:
         layout = table_formats.layout(path, title, ())
-        if layout.encoding != table_formats.PARQUET:
+        if layout.kind != table_formats.PARQUET:
             raise persons.NotDivisible(f"{title} is not a Parquet file; correct the end of its name")
         position = None if key is None else table_parts.key_position(title, layout.header, key)
         row_persons = [

@@ -44,7 +44,7 @@ class Persons:
         """
         names = dict(enumerate(map(table_parts.folded, table.columns)))
         for person, cells in zip(table.row_parts, table.cells() if self._keeps_rows else (), strict=False):
-            if person is not None:
+            if person is not None and cells:
                 row = {names.get(place, str(place + 1)): cell for place, cell in enumerate(cells)}
                 if table.has_row_numbers:  # a number shows how many persons are above it
                     row.pop(names[0], None)

@@ -21,7 +21,7 @@ class AssignedTable:
     row_parts: the part of each row; None for a row of totals.
     notes: what the division assumes, leaves out or changes, for the owner.
     write: writes the header and the rows of each of these parts. Raises: persons.NotDivisible, OSError.
-    cells: reads the rows again, one for each of `row_parts`. Raises: the same.
+    cells: reads the rows again, one for each of `row_parts`; an unreadable one is empty. Raises: the same.
     has_row_numbers: the first of `columns` numbers the rows.
     """
 

@@ -12,11 +12,11 @@ import collections
 import contextlib
 import functools
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from edge_agent.parts import persons, table_parts, text_headers, text_records
-from federation.analytics.reader import notation
+from federation.analytics.reader import notation, table_formats
 from federation.api import dataset_privacy
 
 _TOTALS = frozenset(
@@ -41,11 +41,13 @@ def assign(
     header = text_headers.find(file, privacy)
     position = None if key is None else table_parts.key_position(title, header.columns, key)
     row_parts: list[int | None] = []
-    labels = collections.Counter[str]()
+    labels, bad_line = collections.Counter[str](), 0
     last_rows = collections.deque[tuple[int, str]](maxlen=_LAST_ROWS)
     for number, (record, cells) in enumerate(header.rows(file)):
         if key is not None or privacy.header_lines is None:
             _check_width(file.place(record.line), header, cells)
+        if not bad_line and not record.is_utf8:
+            bad_line = record.line
         label = _label(next(filter(None, cells)))
         person = str(number) if position is None else "".join(cells[position : position + 1])
         if label and (_label(person) == label or person.lower() in notation.NOT_MEASURED):
@@ -66,6 +68,11 @@ def assign(
     notes = _notes(header, privacy, row_parts)
     if is_numbered:
         notes.append(table_parts.RENUMBERED)
+    if bad_line:
+        notes.append(
+            f"the templates skip the rows that are not UTF-8, such as line {bad_line}; "
+            f"{table_formats.SAVE_AS_UTF8}"
+        )
     write = functools.partial(_write, file, header, row_parts, is_numbered=is_numbered)
     return table_parts.AssignedTable(
         title,
@@ -73,9 +80,18 @@ def assign(
         row_parts,
         notes,
         write,
-        cells=lambda: (cells for _, cells in header.rows(file)),
+        cells=functools.partial(_read_cells, file, header),
         has_row_numbers=_is_numbered(header),
     )
+
+
+def _read_cells(file: text_records.TextFile, header: text_headers.Header) -> Iterator[Sequence[str]]:
+    """Yield each row's cells, and none for a row that is not UTF-8. Raises: persons.NotDivisible, OSError."""
+    if table_formats.has_bad_bytes(header.text):
+        raise persons.NotDivisible(
+            f"{file.place(header.lines)}: the header is not UTF-8; {table_formats.SAVE_AS_UTF8}"
+        )
+    return (cells if record.is_utf8 else () for record, cells in header.rows(file))
 
 
 def _label(cell: str) -> str:

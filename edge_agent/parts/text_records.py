@@ -1,12 +1,11 @@
 """Splits a text file into records, and a record into cells. No record changes how another one is read.
 
-A record ends with the first line after which its quotes are closed. Its bytes are kept, so the file's
-encoding need not be guessed: a single name in Windows' encoding would change that guess for all persons.
+A record ends with the first line after which its quotes are closed. Its bytes are kept even if they are not
+UTF-8, so one such record affects no other.
 """
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import dataclasses
 import functools
@@ -19,6 +18,7 @@ from pathlib import Path
 from typing import IO
 
 from edge_agent.parts import persons
+from federation.analytics.reader import table_formats
 
 SEPARATORS = ",;\t|"
 BLANKS = " "
@@ -39,10 +39,14 @@ class Record:
     line: int
     text: str
 
+    @property
+    def is_utf8(self) -> bool:
+        return not table_formats.has_bad_bytes(self.text)
+
     def cells(self, separator: str) -> list[str]:
-        """Return the values, without quotes and outer blanks."""
+        """Return the values, without quotes and outer blanks. Unless `is_utf8`, they serve only as keys."""
         cells = self._split(separator)
-        return [cell.strip() for cell in (cells if self.text.isascii() else map(_readable, cells))]
+        return [cell.strip() for cell in (cells if self.text.isascii() else map(_spell_as_stored, cells))]
 
     def _split(self, separator: str) -> list[str]:
         text = self.text.removeprefix(BYTE_ORDER_MARK)
@@ -58,12 +62,11 @@ class Record:
 class TextFile:
     """Describes a file that can be split into records.
 
-    title: its name in messages. encoding: one that writes back the bytes that it has read.
+    title: its name in messages.
     """
 
     path: Path
     title: str
-    encoding: str
 
     def place(self, line: int) -> str:
         return f"{self.title}, line {line}"
@@ -103,22 +106,20 @@ class TextFile:
             yield stream
 
     def _as_text(self, binary: gzip.GzipFile | io.BufferedReader | io.BufferedWriter) -> IO[str]:
-        errors = "surrogateescape" if self.encoding == "utf-8" else "strict"
-        return io.TextIOWrapper(binary, self.encoding, errors, newline="")
+        return io.TextIOWrapper(binary, "utf-8", "surrogateescape", newline="")
 
 
 def text_file(path: Path, title: str) -> TextFile:
-    """Find a file's encoding, and refuse one that is no text. Raises: persons.NotDivisible, OSError."""
+    """Refuse a file whose lines cannot be told apart. Raises: persons.NotDivisible, OSError."""
     with _binary(path, title) as binary:
         start = binary.read(8)
     if start.startswith(_ARCHIVE_MARKS):
         raise persons.NotDivisible(
             f"{title} is not text; save it as CSV, or as Parquet with the end .parquet"
         )
-    if start.startswith(codecs.BOM_UTF16_BE):
-        return TextFile(path, title, "utf-16-be")
-    is_wide = start.startswith(codecs.BOM_UTF16_LE) or start[1:4:2] == b"\0\0"
-    return TextFile(path, title, "utf-16-le" if is_wide else "utf-8")
+    if b"\0" in start:  # as in UTF-16
+        raise persons.NotDivisible(f"{title}, line 1: the text is not UTF-8; {table_formats.SAVE_AS_UTF8}")
+    return TextFile(path, title)
 
 
 @contextlib.contextmanager
@@ -126,7 +127,7 @@ def _binary(path: Path, title: str) -> Iterator[gzip.GzipFile | io.BufferedReade
     try:
         with gzip.GzipFile(path) if _is_packed(path) else path.open("rb") as stream:
             yield stream
-    except (EOFError, gzip.BadGzipFile, zlib.error, UnicodeDecodeError):
+    except (EOFError, gzip.BadGzipFile, zlib.error):
         raise persons.NotDivisible(f"{title} is damaged or incomplete; copy it again") from None
 
 
@@ -134,8 +135,8 @@ def _is_packed(path: Path) -> bool:
     return path.suffix.lower() == ".gz"
 
 
-def _readable(text: str) -> str:
-    """Return a cell that is no valid UTF-8 as Windows has meant it."""
+def _spell_as_stored(text: str) -> str:
+    """Read a cell that is not UTF-8 as Windows-1252. A person's key, and so their part, must never change."""
     try:
         text.encode()
     except UnicodeEncodeError:

@@ -302,7 +302,7 @@ def _source(path: Path, root: Path) -> str:
 
 
 def _text(path: Path, source: str) -> str:
-    return saved_text.decode(_bytes(path, source, MAXIMUM_FILE_BYTES), source)
+    return saved_text.decode_as_kubectl(_bytes(path, source, MAXIMUM_FILE_BYTES), source)
 
 
 def _bytes(path: Path, source: str, most: int) -> bytes:

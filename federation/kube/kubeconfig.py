@@ -91,7 +91,7 @@ def _content(path: pathlib.Path) -> dict[str, Any]:
             data = stream.read(MAXIMUM_BYTES + 1)
         if len(data) > MAXIMUM_BYTES:
             raise errors.NotConfigured(f"kubeconfig {path}: it has more than {MAXIMUM_BYTES} bytes")
-        documents = yaml_text.documents(saved_text.decode(data, str(path)), str(path))
+        documents = yaml_text.documents(saved_text.decode_as_kubectl(data, str(path)), str(path))
     except manifest_errors.UnreadableManifest as error:
         raise errors.NotConfigured(f"kubeconfig {error}") from error
     except OSError as error:

@@ -128,7 +128,7 @@ class Partition:
     def write(self, directories: Sequence[Path]) -> None:
         """Write each edge's part, in the order of `rows`. Raises: SimulationError, OSError."""
         with _explained():
-            if self._layout.encoding == table_formats.PARQUET:
+            if self._layout.kind == table_formats.PARQUET:
                 self._write_parquet([directory / "data.parquet" for directory in directories])
             else:
                 self._write_csv([directory / "data.csv" for directory in directories])
@@ -168,7 +168,7 @@ class Partition:
 
         Consecutive integers are names, such as years or the default of pandas.
         """
-        if self._layout.encoding == table_formats.PARQUET or self._layout.json_keys:
+        if self._layout.kind == table_formats.PARQUET or self._layout.json_keys:
             return
         names = [re.sub(r" \(\d+\)$", "", name) for name in self._layout.header]
         if not all(_NUMBERS.fullmatch(name) for name in names):
@@ -200,10 +200,7 @@ class Partition:
         """Arrow reads a cell of any length, but an edge may have to read its part line by line."""
         limit = table_formats.MAXIMUM_LINE_CHARACTERS
         for name, column in zip(self._layout.header, self._content.columns, strict=True):
-            if (
-                self._layout.encoding != table_formats.PARQUET
-                and max(map(len, column.texts), default=0) > limit
-            ):
+            if self._layout.kind != table_formats.PARQUET and max(map(len, column.texts), default=0) > limit:
                 raise SimulationError(
                     f"--partition {self._path}: a cell of {name} has more than {limit:,} characters; shorten "
                     "it, or save the table as Parquet"
@@ -232,7 +229,7 @@ class Partition:
         named = settings.Settings(label=self.label.casefold(), person=self.person.casefold())
         table = reading.Table(named.label)
         table.columns = reading.columns_of(self._content, self._layout, named, table)
-        if self._layout.encoding != table_formats.PARQUET:
+        if self._layout.kind != table_formats.PARQUET:
             self._settle_spellings(table.spellings)
         labels = summaries.labels_of(table[named.label])
         task = tasks.CLASSIFICATION if notation.is_concept_id(named.label) else labels.task

@@ -39,12 +39,12 @@ class Irregular(Exception):
 
 def by_library(path: Path, how: table_formats.Layout) -> Iterator[Batch]:
     """Rows without any value are included. Raises: Irregular, also after some batches; OSError."""
-    if how.encoding == table_formats.WORKBOOK or how.separator == table_formats.BLANKS or not how.header[1:]:
+    if how.kind == table_formats.WORKBOOK or how.separator == table_formats.BLANKS or not how.header[1:]:
         raise Irregular
-    if how.json_keys:
+    if how.json_keys or how.skips_bad_rows:
         raise Irregular
     try:
-        yield from _parquet(path) if how.encoding == table_formats.PARQUET else _text(path, how)
+        yield from _parquet(path) if how.kind == table_formats.PARQUET else _text(path, how)
     except (GeneratorExit, KeyboardInterrupt, SystemExit, MemoryError, OSError):
         raise
     except BaseException:  # Rust's PanicException is no Exception. The reader of rows names the line.
@@ -91,7 +91,7 @@ def count_batch_rows(how: table_formats.Layout) -> int:
 
 
 class _Utf8(RawIOBase):
-    """Gives Arrow a text of any encoding. It asks for a number of bytes, and must not get more."""
+    """Gives Arrow the rest of a text stream. It asks for a number of bytes, and must not get more."""
 
     def __init__(self, stream: TextIO) -> None:
         self._stream = stream

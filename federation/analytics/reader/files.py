@@ -127,7 +127,7 @@ def _content(
 
     totals: what the reader of rows has left out; None if the library splits the file.
     """
-    is_regular, keeps_empty_rows = totals is None, how.encoding == table_formats.PARQUET
+    is_regular, keeps_empty_rows = totals is None, how.kind == table_formats.PARQUET
     parsers = [
         _Parser(place in how.typed, is_regular, cells.GAPS.difference(levels.get(place, ())))
         for place in range(len(how.header))

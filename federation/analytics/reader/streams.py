@@ -101,7 +101,7 @@ class Stream:
         for texts in batches.by_library(self._path, self.layout):
             if held is not None:
                 yield held
-            held = texts if self.layout.encoding == table_formats.PARQUET else _without_empty_rows(texts)
+            held = texts if self.layout.kind == table_formats.PARQUET else _without_empty_rows(texts)
             held = held if len(held[0]) else None
         if held is not None:
             yield held

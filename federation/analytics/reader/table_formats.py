@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import collections
 import contextlib
 import csv
@@ -12,6 +11,7 @@ import gzip
 import io
 import itertools
 import mmap
+import re
 import zipfile
 import zlib
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -20,10 +20,12 @@ from typing import Any, BinaryIO, Final, cast
 
 from federation.analytics.reader import codebooks as codebook_files
 from federation.analytics.reader import json_lines, notation, statistics_files
+from federation.apps import owner_settings
 from federation.apps.errors import ShareableValueError
 
 BLANKS: Final = " "
 SEPARATORS: Final = ",;\t|"
+TEXT: Final = "text"
 PARQUET: Final = "parquet"
 WORKBOOK: Final = "workbook"
 SAMPLED_LINES: Final = 2000
@@ -31,7 +33,13 @@ MAXIMUM_LINE_CHARACTERS: Final = 1_000_000
 """Also of a cell with several lines."""
 MAXIMUM_WORKBOOK_BYTES: Final = 256 << 20
 """Unpacked. A workbook is read into memory as a whole."""
+SAVE_AS_UTF8: Final = (
+    'save it as "CSV UTF-8", or convert it from its encoding, as in '
+    "`iconv -f WINDOWS-1250 -t UTF-8 OLD.csv > NEW.csv`"
+)
 _BLOCK_BYTES: Final = 1 << 20
+_BAD_BYTE: Final = re.compile("[\udc80-\udcff]")
+"""What the error handler `surrogateescape` makes of a byte that is not UTF-8."""
 _WORKBOOK_MARKS: Final = (b"PK\x03\x04", b"\xd0\xcf\x11\xe0")
 
 Row = tuple[int, list[str]]
@@ -49,7 +57,7 @@ class Layout:
     """How a file is written.
 
     title: the file's name in messages.
-    encoding: that of the text, or PARQUET or WORKBOOK.
+    kind: TEXT, PARQUET or WORKBOOK.
     header: the names of its columns, see `notation.name`.
     lines_above: how many lines are above the first row of data.
     typed: the positions of columns that the file stores as numbers.
@@ -59,11 +67,13 @@ class Layout:
     codebooks: see `statistics_files.Content`.
     json_keys: of JSON Lines, the key of each column; empty for any other file.
     titles: the names of the columns as the file spells them.
-    keeps_misshapen_rows: a row with too many values is no error; see `row_reader.Misshapen`.
+    keeps_misshapen_rows: a row with too many or too few values is marked; see `row_reader.Misshapen`.
+    skips_bad_rows: some rows are not UTF-8, and are skipped. In a part of a private dataset, a refusal would
+        cost the other people their rows.
     """
 
     title: str
-    encoding: str
+    kind: str
     separator: str = ","
     header: tuple[str, ...] = ()
     lines_above: int = 0
@@ -75,14 +85,15 @@ class Layout:
     anonymous_left_out: tuple[str, ...] = ()
     titles: tuple[str, ...] = dataclasses.field(default=(), compare=False)
     keeps_misshapen_rows: bool = False
+    skips_bad_rows: bool = False
 
     @property
     def has_only_data(self) -> bool:
         """Whether a program has written the rows, so that there are no totals below them."""
-        return self.encoding == PARQUET or bool(self.json_keys)
+        return self.kind == PARQUET or bool(self.json_keys)
 
     def place(self, line: int) -> str:
-        return f"{self.title}, {'row' if self.encoding in (PARQUET, WORKBOOK) else 'line'} {line}"
+        return f"{self.title}, {'row' if self.kind in (PARQUET, WORKBOOK) else 'line'} {line}"
 
 
 def layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
@@ -91,23 +102,29 @@ def layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
         sheet = _sheet(path, title)
         start = Layout(title, WORKBOOK, ";", typed=sheet.typed, codebooks=sheet.codebooks)
         return _with_titles(start, sheet.rows[0][1])
-    start = Layout(title, _encoding(path, title))
-    if start.encoding == PARQUET:
+    start = Layout(title, _find_kind(path, title))
+    if start.kind == PARQUET:
         with _parquet(path, title) as (batches, types):
             fields = [batches.schema.field(position) for position in _data_columns(batches)]
             typed = frozenset(place for place, field in enumerate(fields) if types.is_numeric(field.type))
             return _with_titles(dataclasses.replace(start, typed=typed), [field.name for field in fields])
-    if start.encoding == WORKBOOK:
+    if start.kind == WORKBOOK:
         return _workbook_layout(path, title, columns)
+    if bad_line := _find_bad_line(path, title):
+        if owner_settings.get_published().get(owner_settings.PRIVATE) is not True:
+            raise _refuse_encoding(title, bad_line)
+        start = dataclasses.replace(start, skips_bad_rows=True)
     sample = list(itertools.islice(_lines(path, start), SAMPLED_LINES))
     if not any(map(str.strip, sample)):
         raise Unreadable(f"{title} is empty")
     if json_lines.is_json(path.name, sample[:_COMPARED_ROWS]):
         with _json_errors(title):
-            keys, typed = json_lines.scan_keys(_lines(path, start))
+            keys, typed = json_lines.scan_keys(_json_lines(path, start))
         start = dataclasses.replace(start, typed=typed, json_keys=tuple(keys))
         return _with_titles(start, list(map(json_lines.to_cell, keys)))
     csv_layout = _csv_layout(start, sample, columns)
+    if has_bad_bytes("".join((*csv_layout.titles, *csv_layout.units))):
+        raise _refuse_encoding(title, bad_line)
     try:
         return dataclasses.replace(csv_layout, codebooks=codebook_files.read(path, csv_layout.header))
     except ValueError:
@@ -168,17 +185,19 @@ def _with_titles(start: Layout, titles: Sequence[str]) -> Layout:
 
 def rows(path: Path, how: Layout) -> Iterator[Row]:
     """Yield the rows below the header. They may have more or fewer values than there are columns."""
-    if how.encoding == WORKBOOK:
-        yield from (
-            (line, list(values)) for line, values in _sheet(path, how.title).rows if line > how.lines_above
-        )
+    if how.kind == WORKBOOK:
+        width = len(how.header)  # without separators, no value can have slipped out of the table
+        for line, values in _sheet(path, how.title).rows:
+            if line > how.lines_above and any(values[:width]):
+                yield line, values[:width]
         return
     if how.json_keys:
         with _json_errors(how.title):
-            yield from json_lines.read_rows(_lines(path, how), how.json_keys)
+            yield from json_lines.read_rows(_json_lines(path, how), how.json_keys)
         return
-    if how.encoding != PARQUET:
-        yield from _split(_lines(path, how), how)
+    if how.kind != PARQUET:
+        all_rows = _split(_lines(path, how), how)
+        yield from (row for row in all_rows if not (how.skips_bad_rows and has_bad_bytes("".join(row[1]))))
         return
     with _parquet(path, how.title) as (batches, types):
         positions, numbers = _data_columns(batches), itertools.count(1)
@@ -281,7 +300,13 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
             left_out=(f"its largest sheet, {sheet.name}, is read, and {other_sheets}",),
             anonymous_left_out=(f"its largest sheet is read, and {other_sheets}",),
         )
-    return _with_header(start, sample[index][1], sample, index)
+    table = _with_header(start, sample[index][1], sample, index)
+    if not any(any(values[len(table.header) :]) for line, values in sheet.rows if line > table.lines_above):
+        return table
+    stray = "cells to the right of the last named column are not used"
+    return dataclasses.replace(
+        table, left_out=(*table.left_out, stray), anonymous_left_out=(*table.anonymous_left_out, stray)
+    )
 
 
 def _sheet(path: Path, title: str) -> _Sheet:
@@ -386,27 +411,37 @@ def _cell_text(cell: object) -> str:
 # ---- text --------------------------------------------------------------------------------------------------
 
 
-def _encoding(path: Path, title: str) -> str:
-    """Return the file's encoding: as its mark says, UTF-8 if it is valid, or that of Windows."""
-    decoder = codecs.getincrementaldecoder("utf-8")()
+def _find_kind(path: Path, title: str) -> str:
+    """Return PARQUET, WORKBOOK or TEXT, by the file's first bytes. Raises: Unreadable."""
     with _binary(path, title) as stream:
         block = stream.read(_BLOCK_BYTES)
-        if block.startswith(b"PAR1") and b"\0" in block:
-            return PARQUET
-        if block.startswith(_WORKBOOK_MARKS):
-            return WORKBOOK
-        if block.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-            return "utf-16"
-        if block[1:4:2] == b"\0\0":
-            return "utf-16-le"
-        try:
-            while block:
-                decoder.decode(block)
-                block = stream.read(_BLOCK_BYTES)
-            decoder.decode(b"", final=True)
-        except UnicodeDecodeError:
-            return "cp1252"
-    return "utf-8-sig"
+    if block.startswith(b"PAR1") and b"\0" in block:
+        return PARQUET
+    if block.startswith(_WORKBOOK_MARKS):
+        return WORKBOOK
+    if b"\0" in block[:4]:  # UTF-16 without a mark is often valid UTF-8
+        raise _refuse_encoding(title, 1)
+    return TEXT
+
+
+def _find_bad_line(path: Path, title: str) -> int:
+    """Return the number of the first line that is not UTF-8; 0 if there is none."""
+    line = 1
+    with text_stream(path, Layout(title, TEXT, skips_bad_rows=True)) as stream:
+        while block := stream.read(_BLOCK_BYTES):
+            if not block.isascii() and (bad_byte := _BAD_BYTE.search(block)):
+                return line + block.count("\n", 0, bad_byte.start())
+            line += block.count("\n")
+    return 0
+
+
+def has_bad_bytes(text: str) -> bool:
+    """Whether a text that was decoded with `surrogateescape` is not UTF-8."""
+    return not text.isascii() and _BAD_BYTE.search(text) is not None
+
+
+def _refuse_encoding(title: str, line: int) -> Unreadable:
+    return Unreadable(f"{title}, line {line}: the text is not UTF-8; {SAVE_AS_UTF8}")
 
 
 @contextlib.contextmanager
@@ -420,8 +455,13 @@ def _binary(path: Path, title: str) -> Iterator[BinaryIO]:
 
 @contextlib.contextmanager
 def text_stream(path: Path, how: Layout) -> Iterator[io.TextIOWrapper]:
-    with _binary(path, how.title) as binary, io.TextIOWrapper(binary, how.encoding, "replace") as stream:
+    errors = "surrogateescape" if how.skips_bad_rows else "strict"
+    with _binary(path, how.title) as binary, io.TextIOWrapper(binary, "utf-8-sig", errors) as stream:
         yield stream
+
+
+def _json_lines(path: Path, how: Layout) -> Iterator[str]:
+    return ("" if has_bad_bytes(line) else line for line in _lines(path, how))
 
 
 def _lines(path: Path, how: Layout) -> Iterator[str]:

@@ -8,7 +8,6 @@ with a note.
 
 from __future__ import annotations
 
-import codecs
 import dataclasses
 import re
 import sys
@@ -20,6 +19,7 @@ from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 
 from federation.api import sentences
+from federation.api.text import saved_text
 from federation.apps import bundle, config, flower_versions
 from hanse.apps import stock_images
 from hanse.apps.importer import known_packages
@@ -194,9 +194,7 @@ def _requires_newer_flower(line: str) -> bool:
 
 def _read_lines(directory: Path) -> list[str]:
     if (directory / FILE).is_file():
-        content = (directory / FILE).read_bytes()
-        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))  # as PowerShell writes it
-        text = content.decode("utf-16" if is_wide else "utf-8-sig", "replace").replace("\r\n", "\n")
+        text = saved_text.decode((directory / FILE).read_bytes(), str(directory / FILE)).replace("\r\n", "\n")
         lines = (re.sub(r"(^|\s)(#|--hash).*", "", line) for line in text.replace("\\\n", " ").splitlines())
         return [line.strip() for line in lines if line.strip()]
     if not (directory / config.PROJECT_FILE).is_file():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import collections
 import os
 import sys
@@ -141,11 +140,10 @@ def _passphrase(file: Path | None, *, is_new: bool) -> str:
     if file is not None:
         with file.open("rb") as stream:
             content = stream.read(8 * MAXIMUM_CHARACTERS)
-        is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
         try:
-            text = content.decode("utf-16" if is_wide else "utf-8-sig")
+            text = content.decode("utf-8-sig")
         except UnicodeDecodeError:
-            raise Refused(f"{file} is not text; save the passphrase as UTF-8") from None
+            raise Refused(f"{file} is not UTF-8 text; save the passphrase as UTF-8") from None
     elif VARIABLE in os.environ:
         text = os.environ[VARIABLE]
     elif sys.stdin.isatty():

@@ -47,7 +47,7 @@ def _location(scenario: Scenario, edge: Edge, dataset: EdgeDataset, key: str) ->
     if file is None:
         return edge.name
     source = os.path.relpath(file, scenario.directory)
-    for document in yaml_text.documents(saved_text.decode(file.read_bytes(), source), source):
+    for document in yaml_text.documents(saved_text.decode_as_kubectl(file.read_bytes(), source), source):
         line = document.line("spec", "nodeConfig", key)
         if line and document.get("metadata", {}).get("name") == dataset.name:
             return f"{source}, line {line}"

@@ -62,7 +62,7 @@ def applied(plan: scenario.Scenario) -> scenario.Scenario:
     file = plan.directory / FILE
     privacy = _DEFAULT
     if file.exists():
-        documents = yaml_text.documents(saved_text.decode(file.read_bytes(), str(file)), str(file))
+        documents = yaml_text.documents(saved_text.decode_as_kubectl(file.read_bytes(), str(file)), str(file))
         if len(documents) != 1:
             raise SimulationError(
                 f"{file}: want one document with the fields of an EdgeDataset's spec.privacy"

@@ -79,7 +79,7 @@ def draw_table(seed: int, path: Path) -> tuple[list[dict[str, str]], dict[str, s
         ]
         row = [draw.choice(["{}", "{}", " {} "]).format(cell) for cell in row]
         rows.append([*row, f"P{index:04}", draw.choice("ab"), number(2)])
-    with path.open("w", encoding=draw.choice(["utf-8", "utf-8-sig", "utf-16", "cp1252"]), newline="") as file:
+    with path.open("w", encoding=draw.choice(["utf-8", "utf-8-sig"] * 2), newline="") as file:
         csv.writer(file, delimiter=separator).writerows([header, *rows])
     settings = {
         "ignore": "branch",

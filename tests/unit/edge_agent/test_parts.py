@@ -72,7 +72,7 @@ def test_a_person_in_several_files_changes_exactly_one_part(tmp_path, seed):
 def test_parts_keep_the_format_and_have_each_row_once(tmp_path, seed):
     rng = random.Random(seed)
     separator, end = rng.choice(",;\t|"), rng.choice(["\n", "\r\n", "\r"])
-    encoding = rng.choice(["utf-8", "utf-8-sig", "cp1252", "utf-16"])
+    encoding = rng.choice(["utf-8", "utf-8-sig", "cp1252", "cp1250"])
     name, pack, unpack = rng.choice([("t.csv", bytes, bytes), ("t.csv.gz", gzip.compress, gzip.decompress)])
     header = separator.join(["Größe", '"Patient ID"', "note"]) + end
     notes = ["é", f'"a{separator}b"', f'"two{end}lines"', ""]
@@ -113,6 +113,7 @@ def test_the_content_of_a_record_does_not_choose_its_part(tmp_path):
         ({"a.csv": "age\n1\n2\n", "b.csv": "age\n1\n2\n"}, {}, "may be the same persons"),
         ({"t.csv": "a,b\n1,2\n3,4\n", "t.tsv": "a\tb\n1\t2\n3\t4\n"}, {}, "may be the same persons"),
         ({"t.csv": b"PK\x03\x04"}, {}, "t.csv is not text"),
+        ({"t.csv": "a,b\n1,2\n".encode("utf-16")}, {}, "t.csv, line 1: the text is not UTF-8; save it"),
         ({"t.csv.gz": b"\x1f\x8b\x08"}, {}, "damaged or incomplete"),
         ({"t.parquet": "a,b\n1,2\n"}, {}, "not a Parquet file"),
         ({"all.npz": "x"}, {}, "all.npz is not a CSV or Parquet file"),

@@ -55,7 +55,7 @@ class Clinic:
 def text_tables(clinic: Clinic) -> tuple[dict[str, object], list[dict[str, bytes]]]:
     rng = clinic.rng
     separator, end = rng.choice(",;\t| "), rng.choice(["\n", "\r\n"])
-    encoding, last_end = rng.choice(["utf-8", "utf-8-sig", "cp1252", "utf-16"]), rng.choice(["", end])
+    encoding, last_end = rng.choice(["utf-8", "utf-8-sig", "cp1252"]), rng.choice(["", end])
     name, pack = rng.choice([("t.csv", bytes), ("t.csv.gz", gzip.compress)])
     is_quoted, is_numbered = rng.random() < 0.7, rng.random() < 0.3 and separator != " "
     header_lines = rng.choice([None, None, 1, 2] + ([] if clinic.has_key or is_numbered else [0]))

@@ -35,7 +35,7 @@ def persons_of(directory, files, request=None, **privacy):
 
 def test_a_line_has_all_rows_and_files_of_one_person_and_nothing_of_others(tmp_path):
     files = {
-        "a.csv": ";ID;Größe\n1;P-007;1,8\n2;12;1,6\n3;7.0;1,9\n;Total;5,3\n".encode("cp1252"),
+        "a.csv": ";ID;Größe\n1;P-007;1,8\n2;12;1,6\n3;7.0;1,9\n;Total;5,3\n".encode(),
         "b.csv": b"id,dose\n7,20\n",
         "scans/7.png": b"scan",
         "codes.txt": b"shared",
@@ -49,6 +49,16 @@ def test_a_line_has_all_rows_and_files_of_one_person_and_nothing_of_others(tmp_p
     ]
     assert others == ["codes.txt", "scans/7.png"]
     assert notes.startswith("the trainer gets 2 persons")
+
+
+def test_a_row_that_is_not_utf8_is_skipped_and_keeps_its_person(tmp_path):
+    table = "id,town\nMüller,Győr\n".encode() + "Müller,Győr\n".encode("cp1250") + b"Roth,Ulm\n"
+    lines, _, notes = persons_of(tmp_path, {"a.csv": table}, record_key="id")
+    assert [line["rows"] for line in lines] == [
+        [{"id": "Müller", "town": "Győr"}],
+        [{"id": "Roth", "town": "Ulm"}],
+    ]
+    assert "skip the rows that are not UTF-8, such as line 3" in notes
 
 
 def count_persons(directory, keys, **request):

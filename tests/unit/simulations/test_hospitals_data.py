@@ -85,8 +85,6 @@ SAVED = {
     "another case": lambda text: text.replace("age", '" Age "'),
     "missing values by name": lambda text: text.replace(",,", ",NA,").replace(",,", ",?,"),
     "Windows": lambda text: "\ufeff" + text.replace("\n", "\r\n"),
-    "UTF-16": lambda text: text.encode("utf-16"),
-    "Latin-1": lambda text: f"Z\u00fcrich\n{text}".encode("latin-1"),
 }
 
 

@@ -27,3 +27,12 @@ def test_only_the_sheet_of_many_persons_is_named(tmp_path: Path, describe) -> No
         saved_tables.write_workbook(tmp_path / file, {sheet: rows, "Notes": [["none"]]})
     description = describe(tmp_path)
     assert "Ward" in description and "Meier" not in description
+
+
+def test_stray_cells_beside_a_table_are_reported_and_cost_no_row(tmp_path: Path) -> None:
+    rows: list[list[object]] = [[30 + row, row % 2] for row in range(12)]
+    rows[4] += ["", "ask Eva"]
+    saved_tables.write_workbook(tmp_path / "a.xlsx", {"One": [["age", "ill"], *rows, ["", "", 7]]})
+    table = reading.read(tmp_path, Settings(label="ill"))
+    assert table["age"].numbers.tolist() == list(range(30, 42))
+    assert list(table.used.values()) == ["cells to the right of the last named column are not used"]

@@ -76,9 +76,9 @@ def _lines(separator: str = ",", point: str = ".") -> str:
     [
         _lines().encode(),
         _lines("   ", ",").encode(),
-        _lines(";", ",").encode("utf-16"),
+        _lines(";", ",").encode(),
         _lines("\t").replace("\n", "\r\n").encode("utf-8-sig"),
-        ("Kardiologie Zürich\n\n" + _lines(";")).encode("cp1252"),
+        ("Kardiologie Zürich\n\n" + _lines(";")).encode(),
         ("sep=;\n" + _lines(";")).encode(),
         _lines().upper().replace("\n", ",\n").encode() + b",,,\n",
         _lines().replace("Sex\n", "Sex\nyears,kg,\n").encode() + b"Total,3000,\n",

@@ -77,7 +77,7 @@ def test_any_notation_gives_the_same_numbers(file: Path, rng: random.Random) -> 
         want = [round(rng.uniform(-1, 1) * 10 ** rng.randrange(8), rng.randrange(5)) for _ in range(5)]
         texts = [f"{value:,}".removesuffix(".0").translate(str.maketrans(",.", marks)) for value in want]
         lines = [f"area{separator}price", *(f'"8{marks[1]}5"{separator}"{text}"' for text in texts)]
-        file.write_text("\n".join(lines), rng.choice(["utf-8", "utf-16"]))
+        file.write_text("\n".join(lines), rng.choice(["utf-8", "utf-8-sig"]))
         assert prices(file) == want, lines
 
 

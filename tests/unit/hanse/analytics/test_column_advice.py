@@ -17,7 +17,7 @@ def write_visits(directory: Path) -> Path:
         for _ in range(2)
     ]
     (directory / "visits.csv").write_text(
-        "\n".join(["Patient_ID;Last name;badge;ZIP;remarks;crp;seen;sex", *rows]), "cp1252"
+        "\n".join(["Patient_ID;Last name;badge;ZIP;remarks;crp;seen;sex", *rows]), "utf-8"
     )
     return directory
 

@@ -59,7 +59,7 @@ def test_the_projects_data_leave_the_app_and_reach_the_simulated_edges(tmp_path:
 def test_a_frozen_list_keeps_the_apps_packages_and_loses_those_of_an_older_flower(tmp_path: Path) -> None:
     listed = "flwr[simulation]==1.5.0\r\ngrpcio==1.51.0\r\nnumpy==1.26.4  # used\r\nlifelines\r\n-e .\r\n"
     files = {"server.py": SERVER, "client.py": f"import numpy\n{CLIENT}"}
-    app, _, notes = create(tmp_path, {**files, "requirements.txt": listed.encode("utf-16")})
+    app, _, notes = create(tmp_path, {**files, "requirements.txt": listed.encode("utf-8-sig")})
     assert app.dependencies == ("flwr", "numpy==1.26.4", "lifelines")
     assert "grpcio==1.51.0" in notes and "name no package: -e ." in notes
 

@@ -68,7 +68,7 @@ def test_a_spreadsheet_gives_plain_parts_whose_numbers_need_no_other_rows(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     text = "Export of May\r\n\r\ntown;size;rooms\r\nBern;1,250;2\r\nGenève;2,5;3\r\nTotal;3,75;5\r\n"
-    Path("saved.csv").write_bytes(text.encode("cp1252"))
+    Path("saved.csv").write_bytes(text.encode())
     assert parts(hanse.new("study", partition="saved.csv", by="town")) == {
         "bern": ["Bern,1.25,2"],
         "geneve": ["Genève,2.5,3"],

@@ -59,13 +59,15 @@ def _weights(message: Message) -> gradients.Weights:
 
 
 def _persons(context: Context) -> list[inputs.Examples]:
-    return _read(str(context.node_config.get("hanse.persons", "")), str(context.node_config.get("data")))
+    config = context.node_config
+    return _read(str(config.get("hanse.persons", "")), str(config.get("data")), "hanse.private" in config)
 
 
 @cache
-def _read(persons_file: str, tables: str) -> list[inputs.Examples]:
+def _read(persons_file: str, tables: str, is_private: bool) -> list[inputs.Examples]:
     """Return the features and targets of each person. At an ordinary edge, each row counts as one."""
-    groups = inputs.persons(persons_file) if persons_file else ([row] for row in inputs.table_rows(tables))
+    single_rows = ([row] for row in inputs.table_rows(tables, skips_bad_rows=is_private))
+    groups = inputs.persons(persons_file) if persons_file else single_rows
     persons, errors = [], []
     for rows in groups:
         try:

@@ -71,8 +71,11 @@ def persons(path: str) -> Iterator[list[Row]]:
         yield from (json.loads(line)["rows"] for line in lines)
 
 
-def table_rows(place: str | Path) -> Iterator[Row]:
-    """Yield the rows of CSV and Parquet files. A reviewed trainer does not call this."""
+def table_rows(place: str | Path, *, skips_bad_rows: bool = False) -> Iterator[Row]:
+    """Yield the rows of CSV and Parquet files. A reviewed trainer does not call this.
+
+    skips_bad_rows: a row that is not UTF-8 is no error, which would cost other people their rows.
+    """
     place = Path(place)
     for path in sorted(place.rglob("*")) if place.is_dir() else [place]:
         if path.suffix.lower() == ".parquet":
@@ -80,8 +83,10 @@ def table_rows(place: str | Path) -> Iterator[Row]:
 
             rows: Iterable[Row] = read_parquet(path).read_all().to_struct_array().to_pylist()
         elif path.suffix.lower() in (".csv", ".tsv"):
-            lines = path.read_text("utf-8-sig", "replace").splitlines(keepends=True)
-            rows = csv.DictReader(lines, delimiter=max(",;\t|", key="".join(lines[:1]).count))
+            text = path.read_text("utf-8-sig", "replace" if skips_bad_rows else "strict")
+            lines = text.splitlines(keepends=True)
+            all_rows = csv.DictReader(lines, delimiter=max(",;\t|", key="".join(lines[:1]).count))
+            rows = (row for row in all_rows if "\N{REPLACEMENT CHARACTER}" not in str(row))
         else:
             continue
         for row in rows:

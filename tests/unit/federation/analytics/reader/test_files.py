@@ -58,7 +58,7 @@ def outcome(read, path: Path) -> object:
 @given(
     TABLES,
     st.sampled_from(",;\t"),
-    st.sampled_from(["utf-8", "utf-8-sig", "cp1252", "utf-16"]),
+    st.sampled_from(["utf-8", "utf-8-sig"]),
     st.sampled_from(["", "Export of May\r\n\r\n"]),
     st.sampled_from(["", "\r\n", ",,\r\n", "1\r\n", '1,"open\r\n2,3\r\n']),
 )

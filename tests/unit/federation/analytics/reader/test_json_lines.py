@@ -26,11 +26,10 @@ def read(path: Path) -> reading.Table:
     [
         ("a.jsonl", LINES.encode()),
         ("a.ndjson", LINES.replace("\n", "\r\n").encode("utf-8-sig")),
-        ("a.jsonl", LINES.encode("utf-16")),
         ("a.jsonl.gz", gzip.compress(LINES.encode())),
         ("a.txt", f"```json\n// exported in May\n{LINES}```".encode()),
     ],
-    ids=["plain", "windows", "utf-16", "gzip", "pasted"],
+    ids=["plain", "windows", "gzip", "pasted"],
 )
 def test_keys_are_columns(tmp_path: Path, name: str, content: bytes) -> None:
     (tmp_path / name).write_bytes(content)

@@ -95,13 +95,13 @@ smile: "\\ud83d\\ude00"
 )
 def test_files_are_read_as_editors_save_them(data: bytes) -> None:
     """Tabs between tokens, line ends and encodings."""
-    assert yaml_text.documents(saved_text.decode(data, "here"), "here") == [{"a": "ü", "b": 1}]
+    assert yaml_text.documents(saved_text.decode_as_kubectl(data, "here"), "here") == [{"a": "ü", "b": 1}]
 
 
 def test_what_is_no_known_encoding_is_told_with_its_line() -> None:
     """As a Latin-1 comment from an old editor; and tabs never indent."""
     with pytest.raises(errors.UnreadableManifest, match="line 2: is not UTF-8 text; save it as UTF-8"):
-        saved_text.decode("a: 1\n# für\n".encode("latin-1"), "here")
+        saved_text.decode_as_kubectl("a: 1\n# für\n".encode("latin-1"), "here")
     with pytest.raises(errors.UnreadableManifest, match="cannot start any token"):
         yaml_text.documents("a:\n\tb: 1\n", "here")
 

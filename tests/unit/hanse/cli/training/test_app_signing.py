@@ -140,7 +140,7 @@ def test_a_signature_of_flower_counts():
     message = asymmetric_ed25519.create_message_to_sign(bytes.fromhex(bundle.pack(APP).digest[7:]), 1700)
     signature = base64.urlsafe_b64encode(key.sign(message)).decode().rstrip("=")
     answer = {"verifications": [{"public_key_id": "fpk_1", "signature": signature, "signed_at": 1700}]}
-    pathlib.Path("flower.json").write_text(json.dumps(answer, indent=2), encoding="utf-16", newline="\r\n")
+    pathlib.Path("flower.json").write_text(json.dumps(answer, indent=2), encoding="utf-8-sig", newline="\r\n")
     run("app verify app.fab --key board.pub --signature flower.json")
     assert isinstance(decided(options="--signature flower.json"), decision.Allowed)
 
