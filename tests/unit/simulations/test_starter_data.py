@@ -75,3 +75,10 @@ def test_the_log_names_what_is_not_used(
         "a.csv: columns that are not used: town",
         "a.csv: totals at the end are not used",
     ]
+
+
+def test_a_fifth_of_the_rows_is_held_out_together_with_its_copies(model: types.ModuleType) -> None:
+    rows = np.tile(np.random.default_rng(0).normal(size=(1000, 4)), (2, 1))
+    (_, trained), (_, held_out) = model.split(rows[:, :3], rows[:, 3])
+    assert not set(trained) & set(held_out)
+    assert (len(trained) + len(held_out), len(held_out)) == (2000, pytest.approx(400, abs=100))

@@ -1,5 +1,7 @@
 """The model and its data. Begin here: no other file knows about house prices."""
 
+import zlib
+
 import numpy as np
 
 from federation import tables
@@ -29,6 +31,18 @@ def load(path):
     return (numbers[:, :-1] - scales[:, 0]) / scales[:, 1], numbers[:, -1]
 
 
+def split(features, targets):
+    """Return the features and targets to train on, and those of a fifth of the rows to evaluate on.
+
+    A hash of each row decides, so its copies stay on one side, and no row changes sides if the table grows.
+    """
+    rows = np.column_stack([features, targets])
+    is_held_out = np.array([zlib.crc32(row.tobytes()) % 5 == 0 for row in rows])
+    if is_held_out.all():  # a site with very few rows still trains
+        is_held_out[:] = False
+    return (features[~is_held_out], targets[~is_held_out]), (features[is_held_out], targets[is_held_out])
+
+
 def train(model, features, targets, steps, learning_rate):
     """Return the model after some gradient steps on the squared error."""
     weights, bias = model["weights"], model["bias"]
@@ -40,8 +54,9 @@ def train(model, features, targets, steps, learning_rate):
 
 
 def mean_error(model, features, targets):
-    """Return by how much the model is wrong on average."""
-    return float(np.abs(features @ model["weights"] + model["bias"] - targets).mean())
+    """Return by how much the model is wrong on average. Without rows, the hub gives this no weight."""
+    errors = np.abs(features @ model["weights"] + model["bias"] - targets)
+    return float(errors.mean()) if len(errors) else 0.0
 
 
 def predict(model, columns):
