@@ -229,10 +229,12 @@ def _are_columns(tensors: Sequence[Mapping[str, Any]]) -> bool:
 
 
 def _column(tensor: Mapping[str, Any], *, is_input: bool) -> dict[str, Any]:
-    """MLflow refuses the input 63 for a `double`. So numbers are `any`, and the loader converts them."""
-    data_type = tensor["tensor-spec"]["dtype"]
-    is_any = is_input and data_type not in ("bool", "str")
-    column_type = "any" if is_any else _COLUMN_TYPES.get(data_type, "long")
+    """All inputs are `any`, and the loader converts them.
+
+    MLflow refuses the input 63 for a `double`. And before 3.17, it pairs values from different rows of a
+    sorted data frame if only some columns are `any`.
+    """
+    column_type = "any" if is_input else _COLUMN_TYPES.get(tensor["tensor-spec"]["dtype"], "long")
     return {"name": tensor["name"], "type": column_type, "required": True}
 
 

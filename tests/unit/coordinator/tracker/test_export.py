@@ -184,7 +184,7 @@ def test_inputs_with_one_value_for_a_row_are_columns() -> None:
     declared = {"inputs": {"age": "FP64", "ward": "BYTES"}, "outputs": {"risk": "FP64"}}
     signature = mlflow_records.signature({"tool": {"hanse": {"signature": declared}}}) or {}
     types = {key: [column["type"] for column in json.loads(spec)] for key, spec in signature.items()}
-    assert types == {"inputs": ["any", "string"], "outputs": ["double"]}
+    assert types == {"inputs": ["any", "any"], "outputs": ["double"]}
 
 
 @pytest.mark.parametrize("inputs", [["age"], {"age": 3}, {"age": [["FP64"], []]}, {"age": ["FP64", ["n"]]}])
