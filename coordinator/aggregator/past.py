@@ -12,6 +12,8 @@ from coordinator.aggregator.resume import call_history, noise_secret, recorded_s
 from coordinator.aggregator.serverapp import total_rounds
 from coordinator.aggregator.sizing import monitor
 from federation.api import training
+from federation.system import releases
+from federation.system.version import VERSION
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
@@ -41,6 +43,7 @@ def recover(
     """Open the journal, or raise JournalUnusableError, LockHeldError or OSError."""
     journal = _open_journal(config)
     stops_by_default = journal.ensure_fact(schema.STOPS_AT_LOSS, lambda: "" if journal.recovered else "yes")
+    journal.ensure_fact(schema.FIRST_VERSION, lambda: releases.UNREPORTED if journal.recovered else VERSION)
     journal.reopen(config.retry)
     history = call_history.History(
         journal,

@@ -127,6 +127,8 @@ class Collector:
         """None until secure aggregation has had a round in this process."""
         self.bandwidth_limits: dict[str, rates.Limit] = {}
         """By cluster: what its gate has announced."""
+        self.client_versions: dict[str, str] = {}
+        """By cluster: the version of Hanse in its client's last greeting."""
         self.rules = round_rules.RoundRules()
         """The latest rules, whose deadline a model must meet under those limits."""
         self._lock = threading.Lock()

@@ -43,6 +43,7 @@ class Table:
     units: by column, what its signs of a currency and the rows of units say.
     spellings: by column with dates or units, what the last file has shown about them.
     person, person_keys: the column by which persons are counted, and each row's; None if each row is one.
+    split_person, person_ids: the column whose rows stay on one side of a split, and its original cells.
     kept: the columns that the owner does not let templates use. The table lacks their cells.
     rewritten: by column, the rows whose cell a setting has replaced.
     identifiers: the rewritten columns that named persons before.
@@ -76,6 +77,8 @@ class Table:
     without_label: set[Path] = dataclasses.field(default_factory=set)
     time_order: times.Order | None = None
     lacks_times: bool = False
+    split_person: str = ""
+    person_ids: cells.Column | None = None
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -89,6 +92,7 @@ class Table:
             self,
             columns={name: column[chosen] for name, column in self.columns.items()},
             person_keys=None if self.person_keys is None else self.person_keys[chosen],
+            person_ids=None if self.person_ids is None else self.person_ids[chosen],
             rewritten={name: flags[chosen] for name, flags in self.rewritten.items()},
             time_order=None if self.time_order is None else self.time_order[chosen],
         )
@@ -288,6 +292,9 @@ def _record_persons(table: Table, originals: Sequence[Table], settings: table_se
     table.person = person_columns.choose_person(candidates, table.limits, settings.person)
     if table.person:
         table.person_keys = person_columns.to_persons(candidates[table.person], table.limits).keys
+    person = person_columns.choose_split_person(candidates, table.person, settings.person, table.limits)
+    if person and person != table.label:  # rows must not be chosen by their label
+        table.split_person, table.person_ids = person, candidates[person]
     for name in rewritten:
         original = candidates[name]
         matches = {

@@ -10,6 +10,7 @@ from __future__ import annotations
 import csv
 import dataclasses
 import io
+import json
 import re
 from collections.abc import Collection, Iterable, Mapping
 
@@ -31,7 +32,7 @@ class Settings:
     """Names of columns are as `name` writes them. Empty fields leave the choice to the data.
 
     person: the column that has the same value in all rows of a person.
-    categories, numbers: columns that the model uses in this way, whatever they look like.
+    categories, numbers: columns that the model uses in this way, whatever they or their values look like.
     classes: those that the label may have. positive: of two classes, the one that is looked for.
     replacements: column, old value and new value. An empty new value is a gap.
     limits: those of the dataset's owner.
@@ -87,6 +88,13 @@ class Settings:
             limits=limits,
         )
 
+    @property
+    def held_out_lots(self) -> tuple[float, float]:
+        """The part of the range from 0 to 1 whose rows are held out."""
+        if self.folds:
+            return self.fold / self.folds, (self.fold + 1) / self.folds
+        return 0.0, self.validation_fraction
+
     def has_categories(self, column: str) -> bool:
         """Whether a column has categories even if its cells are numbers."""
         return column in self.categories or (notation.is_concept_id(column) and column not in self.numbers)
@@ -127,6 +135,20 @@ def listed(names: Iterable[str]) -> str:
     text = io.StringIO()
     csv.writer(text, lineterminator="").writerow(names)
     return text.getvalue()
+
+
+def list_gaps(entries: Iterable[tuple[str, str]]) -> str:
+    """Return the text of `gaps` for these pairs of a column and a code."""
+    parts = []
+    for column, code in entries:
+        quoted = f"`{column}`" if set(column) & set(":;") else column
+        parts.append(f"{quoted}: {listed([code])}" if column else listed([code]))
+    return "; ".join(parts)
+
+
+def advise_numbers(names: Iterable[str], settings: Settings) -> str:
+    """Return the line of training.yaml that accepts these columns as they are."""
+    return f"`numbers: {json.dumps(listed([*settings.numbers, *names]), ensure_ascii=False)}`"
 
 
 def split_list(text: str) -> list[str]:

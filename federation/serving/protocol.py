@@ -4,10 +4,10 @@ A body is JSON, or JSON followed by the bytes of tensors (the extension for bina
 clients of Triton and KServe use by default). The header JSON_LENGTH then has the length of the JSON.
 
 Three additions: `null` in a floating-point tensor is NaN, because JSON has no NaN, in requests and answers.
-Whole numbers are accepted for floating-point inputs. A model that describes its inputs also takes plain
-values by name: {"age": 78}, or {"age": [78, 41]} for two rows. A list of such rows gets a list of rows back.
-Their names may have any case and spacing, as the headers of tables do. For a model of a table, each value is
-a cell as its training's file could have it; see `TableCells`.
+Whole numbers are accepted for floating-point inputs, and the shape [N, 1] for [N]. A model that describes its
+inputs also takes plain values by name: {"age": 78}, or {"age": [78, 41]} for two rows. A list of such rows
+gets a list of rows back. Their names may have any case and spacing, as the headers of tables do. For a model
+of a table, each value is a cell as its training's file could have it; see `TableCells`.
 
 An answer with doubts has them as one text: in `parameters.warning`, or in `warning` of each such row.
 
@@ -42,7 +42,7 @@ MAXIMUM_DIMENSIONS = 32  # the limit of numpy 1
 MAXIMUM_VALUES = 2**24
 """A body of the largest size has no room for more. Sizes of 0 count as 1, so empty tensors have it too."""
 MAXIMUM_ROW_CELLS = 2**20
-"""Rows times inputs in a list of rows. A row may leave out inputs, so the body's size is no limit."""
+"""Rows times inputs in a request. It may leave out inputs, so the body's size is no limit."""
 MAXIMUM_WARNINGS = 20
 """In an answer that is no list of rows."""
 WARNING = "warning"
@@ -181,7 +181,9 @@ def read(
         return dataclasses.replace(_read_plain(columns, inputs, optional, table), rows=len(rows))
     content = head_of(body, json_length)
     if inputs and content and "inputs" not in content:
-        return _read_plain(respell(content, list_spellings(inputs), skipped), inputs, optional, table)
+        by_name = respell(content, list_spellings(inputs), skipped)
+        _check_rows((len(values) for values in by_name.values() if isinstance(values, list)), inputs)
+        return _read_plain(by_name, inputs, optional, table)
     tensors: Tensors = {}
     input_entries = _objects(content, "inputs")
     if not input_entries:
@@ -197,11 +199,17 @@ def read(
     identifier = content.get("id", "")
     if not isinstance(identifier, str):
         raise InvalidRequest("id must be a string")
+    _check_rows((rows for values in tensors.values() for rows in values.shape[:1]), inputs)
     request = Request(tensors)
     if table is not None:
         request = read_cells(respell(tensors, list_spellings(inputs), skipped), inputs, optional, table)
     outputs = _wanted(content, is_binary)
     return dataclasses.replace(request, identifier=identifier, outputs=outputs, is_binary=is_binary)
+
+
+def _check_rows(lengths: Iterable[int], inputs: Sequence[Tensor]) -> None:
+    if inputs and max(lengths, default=0) > (limit := MAXIMUM_ROW_CELLS // len(inputs)):
+        raise InvalidRequest(f"this model takes at most {limit} rows in a request; send fewer at once")
 
 
 def _read_plain(
@@ -223,12 +231,15 @@ def read_cells(
     _check_names(content, inputs, optional)
     if not content:
         raise InvalidRequest(f"no input is given; the model has {', '.join(want.name for want in inputs)}")
-    columns = {}
+    columns: dict[str, Values | list[Any]] = {}
     for name, values in content.items():
-        if isinstance(values, np.ndarray) and values.ndim != 1:
-            raise InvalidRequest(f"input {name} has the shape {list(values.shape)}, want [-1]")
-        columns[name] = values if isinstance(values, list | np.ndarray) else [values]
-        if isinstance(values, list | dict) and any(isinstance(cell, list | dict) for cell in columns[name]):
+        if isinstance(values, np.ndarray):
+            if values.shape[1:] not in ((), (1,)) or not values.ndim:
+                raise InvalidRequest(f"input {name} has the shape {list(values.shape)}, want [-1]")
+            columns[name] = values.reshape(-1)
+            continue
+        columns[name] = values if isinstance(values, list) else [values]
+        if any(issubclass(kind, list | dict | set | np.ndarray) for kind in {*map(type, columns[name])}):
             raise InvalidRequest(f"input {name} needs one number or string for each row")
     try:
         tensors, warnings = table.read(columns)
@@ -271,8 +282,7 @@ def _columns(
     """Return rows as lists by name, with null for an optional value that a row lacks."""
     if not rows or not all(isinstance(row, dict) and row for row in rows):
         raise WrongForm("the body must be a JSON object, or a list with one for each row")
-    if len(rows) > (limit := MAXIMUM_ROW_CELLS // len(inputs)):
-        raise InvalidRequest(f"this model takes at most {limit} rows in a list; send fewer at once")
+    _check_rows([len(rows)], inputs)
     spellings = list_spellings(inputs)
     rows = [respell(row, spellings, skipped) for row in rows]
     names: set[str] = set()
@@ -306,6 +316,8 @@ def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
         flat = ["" if item is None else item for item in flat]
     elif is_optional:  # an empty cell of a CSV file
         flat = [None if item == "" else item for item in flat]
+    if want.data_type != BYTES:
+        flat = [_read_typed(want, item) if isinstance(item, str) else item for item in flat]
     values = _from_json(want.name, want.data_type, flat)
     shape: list[int] = []
     level = [data]
@@ -315,6 +327,21 @@ def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
         shape.append(len(level[0]))
         level = [item for row in level for item in row]
     return values.reshape([1] * (len(want.shape) - len(shape)) + shape)
+
+
+def _read_typed(want: Tensor, text: str) -> float:
+    """Return the number that a person has typed, such as 6,5. Raises: InvalidRequest."""
+    number = notation.number(text.strip())
+    if "," in text and notation.has_two_meanings(text.strip()):
+        raise InvalidRequest(f"input {want.name}: {text[:40]!r} has two meanings; write it without the comma")
+    if number is None or any(sign in text for sign in notation.SIGNS):
+        try:
+            number = float(text)  # nan and inf
+        except ValueError:
+            raise InvalidRequest(f"input {want.name}: {text[:40]!r} is not a number such as 1234.5") from None
+    if DATA_TYPES[want.data_type].kind == "f" or not number.is_integer():
+        return number
+    return int(text) if notation.is_long_code(text) else int(number)
 
 
 def _objects(content: Mapping[str, Any], key: str) -> Sequence[Mapping[str, Any]]:
@@ -471,6 +498,10 @@ def _check_names(tensors: Mapping[str, Any], inputs: Sequence[Tensor], optional:
 
 
 def _fitted(want: Tensor, values: Values) -> Values:
+    if len(want.shape) == 1 and values.shape[1:] == (
+        1,
+    ):  # as the clients of MLServer and Triton send columns
+        values = values.reshape(-1)
     if len(want.shape) != values.ndim or any(
         size not in (-1, actual) for size, actual in zip(want.shape, values.shape, strict=True)
     ):

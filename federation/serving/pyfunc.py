@@ -100,6 +100,10 @@ class Model:
         )
         if is_frame and columns.keys() & inputs.keys():  # as in MLflow, it may have labels and ids too
             columns = {name: values for name, values in columns.items() if name in inputs}
+            reader = predictor.cell_reader
+            missing = [name for name in inputs if name not in columns]
+            if missing and reader and not reader.keeps_old_answers:
+                raise ValueError(f"the data frame has no column {', '.join(missing)}; rename or add it")
         if table is None:
             return protocol.Request(
                 {name: _tensor(values, inputs.get(name)) for name, values in columns.items()}
@@ -111,8 +115,11 @@ class Model:
         return protocol.read_cells(cells, predictor.inputs, predictor.optional, table)
 
     def _columns(self, model_input: Any) -> Mapping[Any, Any]:
-        if hasattr(model_input, "iloc"):  # pandas has several marks for a missing value
-            return dict(model_input.astype(object).where(model_input.notna(), None).to_dict("list"))
+        if hasattr(model_input, "iloc"):
+            inputs = {tensor.name for tensor in self._predictor.inputs}
+            if doubled := inputs.intersection(model_input.columns[model_input.columns.duplicated()]):
+                raise ValueError(f"the data frame has two columns {min(doubled)}; remove one")
+            return {name: _to_values(series) for name, series in model_input.items()}
         if isinstance(model_input, Mapping):
             return model_input
         if isinstance(model_input, list) and all(isinstance(row, Mapping) for row in model_input):
@@ -121,6 +128,15 @@ class Model:
         if len(self._predictor.inputs) != 1:
             raise ValueError("the model takes its inputs by name; pass a data frame or a dictionary")
         return {self._predictor.inputs[0].name: model_input}
+
+
+def _to_values(series: Any) -> Any:
+    """Return a column of a data frame as an array of numbers, or as a list with None for a missing value."""
+    if isinstance(series.dtype, np.dtype) and series.dtype.kind in "iuf":
+        return series.to_numpy()
+    values = series.to_numpy(object, copy=True)
+    values[series.isna().to_numpy()] = None  # pandas has several marks for a missing value
+    return values.tolist()
 
 
 def _tensor(values: Any, declared: protocol.Tensor | None) -> protocol.Values:

@@ -20,4 +20,4 @@ def infer(run_config: Mapping[str, Any], directories: Mapping[str, Path]) -> str
         edge: summaries.summarize(reading.read(directory, settings), settings)
         for edge, directory in directories.items()
     }
-    return schema_inference.infer(by_edge, settings).schema.to_json()
+    return schema_inference.infer(by_edge, settings).schema.without_training().to_json()

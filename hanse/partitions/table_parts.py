@@ -15,7 +15,7 @@ import re
 import string
 import time
 import unicodedata
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
@@ -23,7 +23,7 @@ from arro3 import core, io
 
 from federation.analytics import reading, settings
 from federation.analytics.disclosure import columns as person_columns
-from federation.analytics.disclosure import personal_columns
+from federation.analytics.disclosure import limits, personal_columns
 from federation.analytics.reader import (
     batches,
     codebooks,
@@ -64,11 +64,22 @@ class Partition:
     personal: columns that a template leaves out by itself, unless its settings name them.
     coefficients: about how many a linear model of the table has.
 
+    scheme: the given one with the columns that Hanse has chosen. A recipe of it gives the same parts.
+
+    Args:
+        chooses: Which of `person` and `time` Hanse sets from the table, unless the scheme has them.
+
     Raises: SimulationError, OSError.
     """
 
     def __init__(
-        self, path: Path, scheme: schemes.Scheme, reporter: Reporter, *, for_template: bool = False
+        self,
+        path: Path,
+        scheme: schemes.Scheme,
+        reporter: Reporter,
+        *,
+        for_template: bool = False,
+        chooses: Collection[str] = (),
     ) -> None:
         if not path.is_file():
             raise SimulationError(
@@ -93,6 +104,10 @@ class Partition:
             if not self._content.rows:
                 raise SimulationError(f"--partition {path}: there is a header and no row")
             self._check_lengths()
+            recognized = self._recognize_person() if "person" in chooses and not self.person else ""
+            if recognized and not for_template:  # a study's sites each sum over their own persons
+                self.person, scheme = recognized, dataclasses.replace(scheme, person=recognized)
+            self.scheme = scheme
             if self.person and not (scheme.by or scheme.dirichlet):  # a person's rows stay at one edge
                 scheme = dataclasses.replace(
                     scheme, by=self.person, edges=scheme.edges or schemes.DEFAULT_EDGES
@@ -110,7 +125,6 @@ class Partition:
         self._shuffle_seed = scheme.seed if scheme.shuffle else None
         if scheme.shuffle:
             self.notes.append(f"the rows of each part are shuffled, with the seed {scheme.seed}")
-        self.notes += self._describe_times(scheme)
         self.personal: list[str] = []
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
         self.header = self._layout.header
@@ -122,6 +136,14 @@ class Partition:
                 self.notes.append(
                     f"{self.by} has too few values to be the person, so single rows are held out"
                 )
+        if recognized and self.person in ("", recognized):
+            self.person = recognized
+            self.notes.append(
+                f"person is set to {recognized}, because its values repeat and seem to identify people"
+            )
+        if "time" in chooses and not self.time:
+            self._choose_time()
+        self.notes += self._describe_times(scheme)
         if for_template:
             self._examine()
 
@@ -144,6 +166,26 @@ class Partition:
         if not names:
             return []
         return [f"the parts have the value labels of {sentences.listed(names)} as texts, and not their codes"]
+
+    def _recognize_person(self) -> str:
+        """Return the column that an edge with the whole table would take for the person; empty if none."""
+        keys = {name.casefold(): name for name in self._layout.header}
+        columns = dict(zip(keys, self._content.columns, strict=False))
+        key = person_columns.choose_person(columns, limits.Limits())
+        is_free = key and keys[key] not in (self.by, self.time, self.label if self._for_template else "")
+        return keys[key] if is_free and columns[key].count_categories() >= _LEAST_PERSONS else ""
+
+    def _choose_time(self) -> None:
+        columns = dict(zip(self._layout.header, self._content.columns, strict=True))
+        for name in (self.label, self.by, self.person):
+            columns.pop(name, None)
+        self.time = time_columns.choose(columns, self._owners)
+        if self.time:
+            self.scheme = dataclasses.replace(self.scheme, time=self.time)
+            self.notes.append(
+                f"time is set to {self.time}, because random held-out rows would flatter a model of later "
+                "ones; if the order does not matter, or to use folds, remove that line from training.yaml"
+            )
 
     def _describe_times(self, scheme: schemes.Scheme) -> list[str]:
         """Return notes about the column of --time, or else about columns that it could name."""

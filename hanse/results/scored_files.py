@@ -13,7 +13,6 @@ from arro3 import compute, core
 from arro3.io import write_csv
 
 from federation.analytics.reader import batches, notation, streams, table_formats
-from federation.api import sentences
 from federation.api.text import untrusted_text
 from federation.serving import predictors
 from hanse.display import view
@@ -40,8 +39,7 @@ def write(predictor: predictors.Predictor, table: Path, to: BinaryIO, reporter: 
     output_names: list[str] = []
     try:
         stream = streams.Stream(table, [tensor.name for tensor in predictor.inputs])
-        if missing := scoring.list_missing_inputs(predictor, stream):
-            reporter.note(f"{table} has no column for these inputs: {sentences.listed(missing, 30)}")
+        scoring.check_columns(predictor, stream)
         for part, answers in scoring.score(predictor, stream):
             outputs = dict(_to_columns(answers, len(part)))
             output_names = output_names or list(outputs) or _list_declared_outputs(predictor, answers)
@@ -150,4 +148,6 @@ def _write_part(columns: list[core.Array], names: list[str], to: BinaryIO, *, ha
     """Arrow writes into memory, because it would hide the cause of an OSError."""
     buffer = io.BytesIO()
     write_csv(core.Table.from_arrays(columns, names=names), buffer, header=has_header)
-    to.write(buffer.getbuffer())
+    unwritten = buffer.getbuffer()
+    while unwritten:  # an unbuffered stream may take only a part, and reports a full disk at the next call
+        unwritten = unwritten[to.write(unwritten) :]

@@ -46,28 +46,33 @@ def check_inputs(predictor: predictors.Predictor) -> None:
             )
 
 
-def list_missing_inputs(predictor: predictors.Predictor, stream: streams.Stream) -> list[str]:
-    """Return the optional inputs for which the file has no column. Raises: Refused."""
-    missing = [tensor.name for tensor in predictor.inputs if notation.key(tensor.name) not in stream.places]
-    needed = [name for name in missing if name not in predictor.optional]
-    if needed or len(missing) == len(predictor.inputs):
+def check_columns(predictor: predictors.Predictor, stream: streams.Stream) -> None:
+    """Raise Refused unless the file has exactly one column for each input."""
+    layout, keys = stream.layout, {notation.key(tensor.name) for tensor in predictor.inputs}
+    if missing := [
+        tensor.name for tensor in predictor.inputs if notation.key(tensor.name) not in stream.places
+    ]:
+        step = "rename or add them"
+        if predictor.optional.issuperset(missing):
+            step += " (their cells may be empty)"
         raise Refused(
-            f"{stream.layout.title} has no column for the model's inputs "
-            f"{sentences.listed(needed or missing)}; "
-            f"its columns are {sentences.listed(stream.layout.header, 30)}"
+            f"{layout.title} has no column for the model's inputs {sentences.listed(missing)}, so {step}; "
+            f"its columns are {sentences.listed(layout.header, 30)}"
         )
-    return missing
+    known = keys | (predictor.table.skipped if predictor.table else frozenset())
+    for key, place in stream.places.items():
+        # The reader adds its place to a name that came before.
+        if key not in known and (first := key.removesuffix(f" ({place + 1})")) in keys:
+            raise Refused(f"{layout.title} has two columns {first}; remove or rename one")
 
 
 def score(predictor: predictors.Predictor, stream: streams.Stream) -> Iterator[tuple[streams.Part, Answers]]:
     """Yield each part with its answers. Raises: table_formats.Unreadable, OSError, Refused."""
-    inputs = {
-        key: tensor for tensor in predictor.inputs if (key := notation.key(tensor.name)) in stream.places
-    }
+    inputs = {notation.key(tensor.name): tensor for tensor in predictor.inputs}
     if (reader := predictor.cell_reader) is None:
         whole = stream.open_whole_columns(())
         gaps = {key: cells.GAPS for key, tensor in inputs.items() if tensor.data_type != protocol.BYTES}
-        for part in stream.read(gaps):
+        for part in stream.read(gaps, {}):
             errors = dict(part.problems)
             tensors = {}
             for key, tensor in inputs.items():
@@ -79,9 +84,9 @@ def score(predictor: predictors.Predictor, stream: streams.Stream) -> Iterator[t
             answers = _ask(predictor, tensors, np.delete(np.arange(len(part)), list(errors)))
             yield part, dataclasses.replace(answers, errors=answers.errors | errors)
         return
-    whole = stream.open_whole_columns(reader.measures & inputs.keys())
+    whole = stream.open_whole_columns(reader.measures)
     read, model = reader.open(whole), cast(Any, predictor.call)
-    for part in stream.read({key: reader.gap_words[key] for key in inputs}):
+    for part in stream.read(reader.gap_words, reader.foreign_signs):
         rows = read(part.columns)
         numbers = {key: column.numbers for key, column in rows.table.columns.items()}
         warnings = [*rows.warnings, *model.warn_of_table(rows.table), *predictor.warn_of_far_values(numbers)]

@@ -192,7 +192,10 @@ def create(
         predicts = template not in (None, templates.Template.STUDY, templates.Template.TEXT)
         # An own app may hold out its last rows. A template draws its test rows itself.
         scheme = dataclasses.replace(scheme, shuffle=app is not None and not scheme.time)
-        partition = table_parts.Partition(table, scheme, reporter, for_template=predicts) if table else None
+        partition = None
+        if table:
+            chooses = ["person"] if is_study else ["person", "time"] if predicts and not is_private else []
+            partition = table_parts.Partition(table, scheme, reporter, for_template=predicts, chooses=chooses)
         with _removed_on_failure(target):
             if is_private:
                 _make_trainer(directory, name, partition)
@@ -213,7 +216,7 @@ def create(
                     reporter.note(note)
                 about_data = _describe_data(directory, has_parts=partition is not None)
             if partition and table:
-                recipes.save(directory, table, scheme, for_template=predicts)
+                recipes.save(directory, table, partition.scheme, for_template=predicts)
                 places = [directory / "edges" / edge / "data" for edge in partition.rows]
                 _protect_parts(directory)
                 partition.write(places)

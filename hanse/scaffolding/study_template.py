@@ -28,7 +28,7 @@ _RUN_CONFIG = """
       formula: {formula}
       family: {family}  # gaussian, binomial, poisson or cox
       group: {group}  # a column by which Table 1 and the survival curves are divided
-      person: {person}  # a column such as a patient's number, if a person has several rows
+      person: {person}  # a column such as a patient's number (default: the one that each site recognizes)
       derive: {derive}  # such as "days = last_seen - surgery; old = age >= 65"
       include: {include}  # criteria in order, such as "age >= 18; stage %in% c(1, 2)"
       models: {models}  # further ones, such as "crude: died ~ drug; women: died ~ drug if sex == 'f'"
@@ -39,6 +39,7 @@ _RUN_CONFIG = """
       # times: "7, 14, 21, 28"  # the grid of the survival curves (default: up to 50 times, from the data)
       # leave-out: "zurich"  # sites that refuse the model; the result then says that it lacks them
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
+      # numbers: "dose"  # columns whose values are right, although they look like a code or another unit
       # values: "stage: 4=3; sex: w=f"  # merges levels, or spellings"""
 
 

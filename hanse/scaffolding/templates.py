@@ -30,10 +30,11 @@ _RUN_CONFIG = """
       # folds: 5  # for cross-validation with `hanse simulate . --sweep fold=0,1,2,3,4`
       # categories: "ward, diagnosis"  # columns whose numbers are codes
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
+      # numbers: "dose"  # columns whose values are right, although they look like ids, codes or other units
       # values: "outcome: 1=yes, 0=no; sex: w=f"  # if edges write the same in different ways"""
 _ROUNDS, _NEWTON_ROUNDS, _WIDE_ROUNDS = 10, 20, 500
 SPLIT_SEED = (
-    "    split-seed: {number}  # differs between edges, so that they hold out different ones of equal rows\n"
+    "    split-seed: {number}  # differs between edges, for tables whose rows are often equal by nature\n"
 )
 TEST_SET = """\
   # server:

@@ -74,6 +74,8 @@ def _run(tables: dict[str, str], node_config: dict, config: dict) -> dict:
 
     def recorded(message, context):
         reply = client_app.app(message, context)
+        if context.node_config.get("withholds") == message.metadata.message_type:  # as a gate would
+            reply.content.pop("answer")
         rounds.append(context.node_id == 2 and message.metadata.message_type == "train")
         if context.node_id == 2 and "sums" in reply.content:
             sent.update({name: array.numpy().tolist() for name, array in reply.content["sums"].items()})

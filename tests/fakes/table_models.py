@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -25,13 +26,20 @@ class TableModel:
     evaluated: np.ndarray
 
 
-def store(app: Any, table_file: Path, directory: Path, **run_config: object) -> TableModel:
-    """app: the fixture of `template_app`."""
+def store(
+    app: Any,
+    table_file: Path,
+    directory: Path,
+    change: Callable[[Schema], Schema] | None = None,
+    **run_config: object,
+) -> TableModel:
+    """app: the fixture of `template_app`. change: returns the schema to store."""
     settings = dataclasses.replace(validation.read_settings(run_config, {}), limits=limits.NONE)
     table = reading.read(table_file, settings)
     by_edge = {"north": summaries.JSON.validate_json(profiling.answer(table, settings)["summary"]["json"])}
     profile = profiling.Profile(schema_inference.infer(by_edge, settings), by_edge)
     schema = validation.apply_threshold(profile.inferred.schema, settings)
+    schema = change(schema) if change else schema
     features = app.features.matrix(table, schema)
     random = np.random.default_rng(0)
     weights = {

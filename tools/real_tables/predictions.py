@@ -23,7 +23,7 @@ from federation.analytics.disclosure import training
 from federation.analytics.disclosure.limits import Limits
 from federation.analytics.reader import row_reader
 from federation.analytics.settings import Settings
-from federation.analytics.training import records
+from federation.analytics.training import records, validation
 from tools.real_tables import commands
 from tools.real_tables.commands import AGREES, DIFFERS, SENTENCE, Verdict
 
@@ -69,7 +69,9 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
             return Verdict(DIFFERS, use["warnings"][-1])
         if any("No training row" in text for text in use["warnings"]):  # scikit-learn would drop the class
             return Verdict(SENTENCE, use["warnings"][-1])
-        distance = _distance(place, weights, schema, Settings.of(card["configuration"]["runConfig"]))
+        distance = _distance(
+            place, weights, schema, validation.read_settings(card["configuration"]["runConfig"], {})
+        )
         texts.append(f"coefficients within {distance:.0e}")
         if not distance < TOLERANCE:
             return Verdict(DIFFERS, texts[0])
@@ -77,6 +79,9 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     value = card.get("kept_metrics", {}).get("Evaluate", {}).get("metrics", {}).get(metric)
     if value is None:
         return Verdict(SENTENCE, "; ".join([*texts, "no edge has held out a row"]))
+    run_config = card["configuration"]["runConfig"]
+    if grouping := run_config["time"] or run_config["person"]:  # random splits would flatter these rows
+        return _compare_held_out(place, template, schema, run_config, value, [*texts, f"split by {grouping}"])
     names = [name.casefold() for name in row_reader.layout(place / "table.csv").header]
     table = table.set_axis(names, axis="columns").dropna(subset=schema.label)
     others = [name for name in table.columns if name not in (schema.label, "rownames")]
@@ -103,25 +108,53 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     return Verdict(DIFFERS, "; ".join(texts))
 
 
-def _distance(place: Path, weights: dict, schema, settings: Settings) -> float:
+def _compare_held_out(
+    place: Path, template: str, schema, run_config: dict, value: float, texts: list[str]
+) -> Verdict:
+    """Compare a figure with those of scikit-learn's models on the same training rows and held-out rows."""
+    settings = validation.read_settings(run_config, {})
+    training_rows, (inputs, targets) = _divide(place, schema, settings, is_linear=template == "sklearn")
+    scores, spread = [], 0.0
+    for model in _models(template, bool(schema.classes)):
+        with warnings.catch_warnings(action="ignore"):
+            predicted = model.fit(*training_rows).predict(inputs)
+        by_row = predicted == targets if schema.classes else np.abs(predicted - targets) * schema.target[1]
+        scores.append(by_row.mean())
+        spread = max(spread, by_row.std() / np.sqrt(len(by_row)), 1 / len(by_row) if schema.classes else 0)
+    margin = spread if template == "sklearn" else SPREADS * spread
+    texts = [*texts, f"{value:.4g}, scikit-learn {min(scores):.4g} to {max(scores):.4g} on the same rows"]
+    return Verdict(
+        AGREES if min(scores) - margin <= value <= max(scores) + margin else DIFFERS, "; ".join(texts)
+    )
+
+
+def _divide(place: Path, schema, settings: Settings, *, is_linear: bool = True) -> list[list[np.ndarray]]:
+    """Return the features and targets of all edges' training rows, and those of their held-out rows."""
     module = importlib.util.spec_from_file_location("features", place / "study/app/tabular/features.py")
     module.loader.exec_module(features := importlib.util.module_from_spec(module))
-    inputs, targets = [], []
+    divisions = []
     for site in sorted(place.glob("study/edges/*/site.yaml")):
         node_config = next(yaml.safe_load_all(site.read_text()))["spec"]["nodeConfig"]
         seed = node_config["split-seed"]
         settings = dataclasses.replace(settings, limits=Limits.parse(node_config))
         table = reading.read(site.with_name("data"), settings)
-        examples = training.divide(
-            table, schema, settings, seed, features.matrix, sends_products=True
-        ).training
-        inputs.append(examples.features)
-        targets.append(examples.targets)
+        divisions.append(
+            training.divide(table, schema, settings, seed, features.matrix, sends_products=is_linear)
+        )
+    sides = ([division.training for division in divisions], [division.held_out for division in divisions])
+    return [
+        [np.concatenate([part.features for part in side]), np.concatenate([part.targets for part in side])]
+        for side in sides
+    ]
+
+
+def _distance(place: Path, weights: dict, schema, settings: Settings) -> float:
+    (inputs, targets), _ = _divide(place, schema, settings)
     solver = "newton-cholesky" if weights["coef"].size < 2000 else "newton-cg"
     model = linear_model.LogisticRegression(solver=solver, tol=1e-13, max_iter=500)
     model = model if schema.classes else linear_model.Ridge(solver="svd")
     with warnings.catch_warnings(action="ignore"):  # it cannot always confirm so fine a tolerance
-        model.fit(np.concatenate(inputs), np.concatenate(targets))
+        model.fit(inputs, targets)
     return max(
         np.abs(model.coef_ - weights["coef"]).max(), np.abs(model.intercept_ - weights["intercept"]).max()
     )

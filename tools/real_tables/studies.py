@@ -106,9 +106,17 @@ def judge(
     # Real centres are often smaller than the limits allow, and their owners may lower these.
     limits = {"minimumPersons: 5": "minimumPersons: 1", "personsPerTerm: 3": "personsPerTerm: 0"}
     masks = ("spec.privacy.secureAggregation=Required",) if has_masks else ()
-    commands.simulated(place, table, options, masks, {} if has_limits and not study.centre else limits)
+    card = commands.simulated(place, table, options, masks, {} if has_limits and not study.centre else limits)
     commands.hanse(place, "report", "run")
     ours = pd.read_csv(place / "run/files/coefficients.csv", index_col="term", float_precision="round_trip")
+    if not study.person and (recognized := card["configuration"]["runConfig"]["person"]):
+        ids = (
+            table[recognized]
+            .astype(object)
+            .fillna(pd.Series(range(len(table)), table.index).map("r{}".format))
+        )
+        table = table.assign(cluster=table.centre + ids.astype(str))  # a person at two sites counts twice
+        study = dataclasses.replace(study, person="cluster")
     theirs = reference(table.assign(site=table.centre.str.replace("_", "-")), study)
     if set(ours.index) != set(theirs.index):
         return Verdict(DIFFERS, f"terms {list(ours.index)}, statsmodels {list(theirs.index)}")

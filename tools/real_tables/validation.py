@@ -58,7 +58,9 @@ def split(place: Path, schema: Schema, settings: dict) -> tuple[pd.DataFrame, pd
             parts.append(model_selection.train_test_split(ordered, test_size=0.2, shuffle=False))
         else:
             table = reading.read(directory, Settings())
-            lottery = splits.draw(table, [schema.label, *schema.inputs], "", read_seed(place, plant))
+            lottery = splits.draw_for_model(
+                table, [schema.label, *schema.inputs], "", read_seed(place, plant)
+            )
             is_held_out = lottery.assign_folds(settings["folds"]) == settings["fold"]
             parts.append((rows[~is_held_out], rows[is_held_out]))
     training, held_out = zip(*parts, strict=True)

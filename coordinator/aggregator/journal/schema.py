@@ -65,6 +65,10 @@ STAMPS = f"{READING}stamps"
 STOPS_AT_LOSS = "stops-at-loss"
 """The fact that is empty if the run began under 0.12.0, where a client's lost state ended nothing."""
 
+FIRST_VERSION = "first-version"
+OLDEST_CLIENT_VERSION = "oldest-client-version"
+"""The facts with the version of Hanse under which the run began, and with that of its oldest first client."""
+
 SPARE = "spare-"
 """The beginning of the name of the fact that locates a start's spare snapshot. See `spares`."""
 

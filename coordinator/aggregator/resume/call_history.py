@@ -149,6 +149,10 @@ class History:
         """Whether an earlier process made more calls than the app has made until now."""
         return not self._live and not self._replay.over
 
+    def keep_version(self, fact: str, version: str) -> str:
+        """Return the version that the first process has recorded, so that a replay decides as it did."""
+        return self._journal.ensure_fact(fact, lambda: version)
+
     def attach(self, driver: app_handle.AppHandle) -> None:
         """Set the driver. Clients are admitted at once if there is nothing to replay."""
         self._driver = driver

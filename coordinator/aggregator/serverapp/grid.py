@@ -18,7 +18,7 @@ from flwr.serverapp import Grid
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.driver import app_handle, payloads
-from coordinator.aggregator.journal import entries, replay
+from coordinator.aggregator.journal import entries, replay, schema
 from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.resume import call_history as history_module
 from coordinator.aggregator.resume import message_digests, restart_notes
@@ -30,6 +30,8 @@ from federation.flower import arrays as flower_arrays
 from federation.flower import kept_rounds
 from federation.flower import messages as flower_messages
 from federation.flower.host import NodeInfo, Run
+from federation.system import releases
+from federation.system.version import VERSION
 from federation.telemetry import logs
 from federation.wire import codec
 
@@ -131,6 +133,18 @@ class HanseGrid(Grid):
     def needs_every_node(self) -> bool:
         """Whether the manifest allows no dropouts. An app that leaves out a node should then fail."""
         return self._progress.rules.needs_members
+
+    @property
+    def first_version(self) -> str:
+        """The version of Hanse under which the training began."""
+        return self._history.keep_version(schema.FIRST_VERSION, VERSION)
+
+    @property
+    def oldest_client_version(self) -> str:
+        """The oldest version of Hanse among the clients that had connected when the app first asked."""
+        versions = [text or releases.UNREPORTED for text in list(self._progress.client_versions.values())]
+        oldest = "{}.{}.0".format(*min(map(releases.read_minor, [VERSION, *versions])))
+        return self._history.keep_version(schema.OLDEST_CLIENT_VERSION, oldest)
 
     def create_message(
         self,

@@ -39,6 +39,8 @@ _OTHER_ID_NAME: Final = re.compile(
     r"|index|unnamed: 0|column 1"
 )
 """The id of something else, such as `visit_id` or the `index` that pandas writes."""
+_CODED_ID_NAME: Final = re.compile(r"(.*[\W_])?(no|nr|num|number|nummer|key|card|badge|serial)")
+"""That of an id if its values are codes. `room_no` with plain numbers is none."""
 _AGE_NAME: Final = re.compile(r"(.*[\W_])?(age|alter|dob|birth.*|geburt.*)([\W_].*)?")
 
 
@@ -78,6 +80,42 @@ def choose_person(
     if guess and not joins(originals[named_by_hub], originals[guess]):
         return guess
     return named_by_hub
+
+
+def choose_split_person(
+    originals: Mapping[str, cells.Column], counted_by: str, named_by_hub: str, limits: Limits
+) -> str:
+    """Return the column whose rows stay on one side of a split; empty if each row stands alone.
+
+    counted_by: the result of `choose_person`.
+    """
+    if named_by_hub in originals and counted_by:
+        named, counted = originals[named_by_hub], originals[counted_by]
+        is_finer = not _repeats(named) or joins(counted, named)  # as a stay is than a patient
+        return counted_by if is_finer and _repeats(counted) and not joins(named, counted) else named_by_hub
+    # A patient who has one row here may have others at another edge, or more tomorrow.
+    patients = (name for name in originals if _PATIENT_NAME.fullmatch(name))
+    return counted_by or min(filter(limits.may_name, patients), default="")
+
+
+def _repeats(column: cells.Column) -> bool:
+    return bool(column.count_categories() < (~column.is_gap).sum())
+
+
+def codes_name_persons(name: str, columns: Mapping[str, cells.Column], label: str) -> bool:
+    """Whether codes such as P17 are ids, and not diagnoses such as C34.
+
+    They are if the name says so, or if each code's rows share a number or the label, as one person's do.
+    """
+    if _CODED_ID_NAME.fullmatch(name):
+        return True
+    for other_name, other in columns.items():
+        if other_name == name or (other.text_counts and other_name != label):
+            continue
+        varies = np.bincount(other.category_indices()).max() < UNIQUE_SHARE * len(other)
+        if varies and _determines(columns[name], other):
+            return True
+    return False
 
 
 def joins(column: cells.Column, other: cells.Column) -> bool:

@@ -42,20 +42,23 @@ class Limits:
     allowed: frozenset[str] | None = None
     denied: frozenset[str] = frozenset()
     is_masked: bool = False
+    is_private: bool = False
 
     @classmethod
     def parse(cls, node_config: Mapping[str, object]) -> Limits:
         """Read the limits from a client's node config, or raise Withheld if one is no number."""
         columns = json.loads(str(node_config.get(owner_settings.COLUMNS, "{}")))
         minimum = int(_read_number(node_config, owner_settings.MINIMUM_PERSONS, cls.minimum_persons))
+        is_private = node_config.get(owner_settings.PRIVATE) is True
         return cls(
             # Each copy on a private dataset has few persons, and the gate's noise protects them.
-            minimum_persons=1 if node_config.get(owner_settings.PRIVATE) is True else max(minimum, 1),
+            minimum_persons=1 if is_private else max(minimum, 1),
             persons_per_term=_read_number(node_config, owner_settings.PERSONS_PER_TERM, cls.persons_per_term),
             person=notation.key(columns.get("person") or ""),
             allowed=None if columns.get("allow") is None else _to_keys(columns["allow"]),
             denied=_to_keys(columns.get("deny") or ()),
             is_masked=node_config.get(owner_settings.MASKED) is True,
+            is_private=is_private,
         )
 
     @property

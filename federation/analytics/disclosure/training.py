@@ -34,7 +34,7 @@ from federation.analytics.disclosure.limits import TooFewPersons, Withheld
 from federation.analytics.disclosure.persons import Persons, find_varying
 from federation.analytics.reader.cells import Flags, Floats, Indices
 from federation.analytics.settings import Settings
-from federation.analytics.training import model_metrics, newton, splits
+from federation.analytics.training import gap_codes, model_metrics, newton, splits
 from federation.analytics.training.schema import Schema
 
 METRIC: Final = "hanse.withheld."
@@ -111,7 +111,7 @@ class Examples:
 class Division:
     """Holds the training rows and the held-out rows of an edge.
 
-    clusters: for each held-out row, the number of the person whom the training's settings name.
+    clusters: for each held-out row, the number of its person, or of its copies.
 
     withheld: a flag about the rows, and for each input 1 if values are replaced; or STAYS_OUT and its Cause.
     refusal: why the edge uses no row; empty if it does.
@@ -158,6 +158,8 @@ def divide(
     sends_products: the edge sends sums of the products of two features, as for Newton's method.
     """
     _check_columns(table, schema, settings)
+    if schema.split and not schema.seen and not table.limits.is_private:
+        _check_gap_codes(table, schema, settings)
     divider = _Divider(schema, settings, to_features, sends_products)
     try:
         return divider.divide(table, seed)
@@ -182,11 +184,18 @@ class _Divider:
         schema, settings = self.schema, self.settings
         self._check_labels(table)
         changed = table.kept & {*schema.inputs}
-        table = _blend(table, schema, changed)
-        lottery = splits.draw(table, [schema.label, *schema.inputs], settings.person, seed)
+        original, table = table, _blend(table, schema, changed)
+        names = [schema.label, *schema.inputs]
+        if schema.split:
+            lottery = splits.draw_for_model(original, names, settings.person, seed)
+        else:
+            lottery = splits.draw(table, names, settings.person, seed)
         starts, has_small_fold = None, False
         if settings.time:
-            starts = splits.find_starts(table, settings.person)
+            if schema.split:
+                starts = splits.find_starts_for_model(table, settings.validation_fraction)
+            else:
+                starts = splits.find_starts(table, settings.person)
             split = lottery.hold_out(_find_latest(starts, settings.validation_fraction, table.persons))
         elif settings.folds:
             folds = lottery.assign_folds(settings.folds)
@@ -370,6 +379,19 @@ def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> 
         raise Withheld(f"{table.limits.person} names the persons of this edge; list it in ignore")
     table.require(schema.inputs)
     table.check_label(is_class=bool(schema.classes))
+
+
+def _check_gap_codes(table: reading.Table, schema: Schema, settings: Settings) -> None:
+    """Refuse what the hub would have refused if it had summaries."""
+    codes = {}
+    for name in (schema.label, *schema.numbers):
+        is_class = name == schema.label and schema.classes
+        numbers = table[name].numbers if is_class else schema.numbers_in(table, name)
+        is_accepted = name in settings.numbers or (is_class and settings.classes)
+        if not is_accepted and (code := gap_codes.find(numbers, table.persons)):
+            codes[name] = code
+    if codes:
+        raise Withheld(gap_codes.describe(codes, settings))
 
 
 def _find_latest(starts: Indices, fraction: float, persons: Persons) -> Flags:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import itertools
 import math
 import unicodedata
 from collections import Counter
@@ -75,6 +76,22 @@ class Column:
             is_text = isinstance(value, str) and value.strip()
             codes.append(texts.setdefault(str(value), len(texts)) if is_text else NO_TEXT)
         return cls(np.array(numbers, np.float64), np.array(codes, np.int32), list(texts))
+
+    @classmethod
+    def of_numbers(cls, numbers: npt.ArrayLike) -> Column:
+        floats = np.array(numbers, np.float64)
+        return cls(floats, np.broadcast_to(np.int32(NO_TEXT), len(floats)))
+
+    @classmethod
+    def of_converted(cls, values: Sequence[Any], convert: Callable[[Any], Value]) -> Column:
+        """Return the column of what `convert` makes of these values. It gets each different one once."""
+        keys = values
+        if len({*map(type, values)} - {str, bytes, type(None)}) > 1:  # Python takes True for 1
+            keys = list(zip(map(type, values), values, strict=True))
+        different = dict(zip(keys, values, strict=True))
+        places = dict(zip(different, itertools.count(), strict=False))
+        rows = np.fromiter(map(places.__getitem__, keys), np.intp, len(keys))
+        return cls.of(map(convert, different.values()))[rows]
 
     @classmethod
     def of_gaps(cls, rows: int) -> Column:

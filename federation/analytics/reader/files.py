@@ -91,16 +91,19 @@ def texts_of(path: Path, how: table_formats.Layout, content: Content) -> Iterato
         raise row_reader.Unreadable(f"{how.title} changed meanwhile; try again")
 
 
-def parse_cells(values: Iterable[cells.Value], gaps: Collection[str]) -> cells.Column:
-    """Return a column whose texts are read as those of a file. A number with two meanings stays a text."""
-    return cells.Column.of(values).with_texts(_Parser(False, False, gaps).read_cell)
+def parse_texts(column: cells.Column, gaps: Collection[str], foreign_signs: str = "") -> cells.Column:
+    """Return a column whose texts are read as those of a file.
+
+    A number stays a text if it has two meanings, or one of the foreign signs.
+    """
+    return column.with_texts(_Parser(False, False, gaps, foreign_signs).read_cell)
 
 
 class PartParser:
-    """Parses one column batch by batch, in bounded memory. A number with two meanings stays a text."""
+    """Parses one column batch by batch, in bounded memory. Some numbers stay texts; see `parse_texts`."""
 
-    def __init__(self, is_typed: bool, gaps: Collection[str]) -> None:
-        self._create = functools.partial(_Parser, is_typed, gaps=gaps)
+    def __init__(self, is_typed: bool, gaps: Collection[str], foreign_signs: str = "") -> None:
+        self._create = functools.partial(_Parser, is_typed, gaps=gaps, foreign_signs=foreign_signs)
         self._parser = self._create(True)
 
     def parse(self, texts: core.Array) -> cells.Column:
@@ -166,8 +169,10 @@ class _Parser:
     forms: the texts from which the column's decimal mark follows.
     """
 
-    def __init__(self, is_typed: bool, is_regular: bool, gaps: Collection[str]) -> None:
-        self.gap_words, self._gaps = set[str](), gaps
+    def __init__(
+        self, is_typed: bool, is_regular: bool, gaps: Collection[str], foreign_signs: str = ""
+    ) -> None:
+        self.gap_words, self._gaps, self._foreign_signs = set[str](), gaps, frozenset(foreign_signs)
         self.forms: set[str] = set()
         self.signs: set[str] = set()
         self.is_plain = True
@@ -238,6 +243,8 @@ class _Parser:
             is_kept = text.lower() not in self._gaps
             if text and not is_kept:
                 self.gap_words.add(text.lower())
+        elif not self._foreign_signs.isdisjoint(text):
+            is_kept = True
         else:
             self.signs.update(sign for sign in notation.SIGNS if sign in text)
             self.is_plain = False

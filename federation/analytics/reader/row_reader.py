@@ -206,7 +206,7 @@ def _columns(chunk: list[list[str]]) -> Columns:
 def _complete_rows(path: Path, how: Layout, *, is_strict: bool = False) -> Iterator[Row]:
     """Yield rows with a text for each column. is_strict: a row may not leave out its last columns."""
     width = len(how.header)
-    is_strict = is_strict or how.separator == table_formats.BLANKS
+    is_strict = is_strict or how.keeps_misshapen_rows or how.separator == table_formats.BLANKS
     for line, values in table_formats.rows(path, how):
         if len(values) != width:
             if any(values[width:]) or (is_strict and len(values) < width):
@@ -216,6 +216,8 @@ def _complete_rows(path: Path, how: Layout, *, is_strict: bool = False) -> Itera
                 )
                 if not how.keeps_misshapen_rows:
                     raise Unreadable(f"{how.place(line)}: {problem}")
+                if len(values) < width:
+                    problem = f"{len(values)} values for {width} columns, as if cut off; complete the line"
                 values = Misshapen(values, how, problem)
             else:
                 values = [*values[:width], *[""] * (width - len(values))]

@@ -64,10 +64,15 @@ class Stream:
         peers = [name for name, place in self.places.items() if place not in self.layout.typed]
         return whole_columns.WholeColumns(self.layout.separator, self._scan, peers, measures)
 
-    def read(self, gaps: Mapping[str, Collection[str]]) -> Iterator[Part]:
-        """Yield all rows. gaps: for each wanted column, the words that mean a missing value."""
+    def read(self, gaps: Mapping[str, Collection[str]], foreign_signs: Mapping[str, str]) -> Iterator[Part]:
+        """Yield all rows.
+
+        Args:
+            gaps: For each wanted column, the words that mean a missing value.
+            foreign_signs: By column, the signs such as % with which a number stays a text.
+        """
         parsers = {
-            name: files.PartParser(self.places[name] in self.layout.typed, words)
+            name: files.PartParser(self.places[name] in self.layout.typed, words, foreign_signs.get(name, ""))
             for name, words in gaps.items()
         }
         done = 0

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import functools
+import json
 import operator
 from collections.abc import Iterable, Mapping
 from pathlib import Path
@@ -13,13 +14,16 @@ from flwr.app import ConfigRecord, Message, RecordDict
 from flwr.serverapp import Grid
 
 from federation.analytics import reading
+from federation.analytics.disclosure import columns
 from federation.analytics.disclosure.limits import TooFewPersons
 from federation.analytics.reader import notation
 from federation.analytics.settings import Settings
 from federation.analytics.training import schema_inference, summaries
-from federation.analytics.training.schema import Schema
+from federation.analytics.training.schema import HeldOut, Schema
 from federation.api import sentences
 from federation.apps.errors import NoResult
+from federation.system import releases
+from federation.system.version import VERSION
 
 SUMS = "sums"
 """The record of a reply whose arrays the hub adds up. Masks let only the sum over all edges be read."""
@@ -40,6 +44,16 @@ class Profile:
     def agreement(self) -> schema_inference.InferredSchema:
         """The name by which apps read `inferred`. Released hubs have no other."""
         return self.inferred
+
+    def continue_from(self, stored: Schema) -> Schema:
+        """Return a stored model's schema, with the missing values and signs that this training adds."""
+        if stored.seen is None or (added := self.inferred.schema.seen) is None:
+            return stored.model_copy(update={"seen": None})
+        seen = stored.seen.model_copy(deep=True)
+        seen.with_gaps = sorted({*seen.with_gaps, *added.with_gaps})
+        seen.without_gaps = [name for name in seen.without_gaps if name in added.without_gaps]
+        seen.signs = added.signs | seen.signs
+        return stored.model_copy(update={"seen": seen})
 
 
 def edge_names(grid: Grid) -> dict[int, str]:
@@ -71,17 +85,20 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
     Raises: NoResult.
     """
     if columns_file.exists():
-        schema, hidden = Schema.parse(columns_file.read_bytes()), {*settings.ignore, settings.person}
+        schema = Schema.parse(columns_file.read_bytes()).without_training()
+        hidden = {*settings.ignore, settings.person}
         remarks = {name: ["listed in ignore"] for name in schema.inputs if name in hidden}
-        for columns in (schema.numbers, schema.texts, schema.dates):
-            for name in hidden.intersection(columns):
-                del columns[name]
+        for inputs in (schema.numbers, schema.texts, schema.dates):
+            for name in hidden.intersection(inputs):
+                del inputs[name]
         schema.cycles = [name for name in schema.cycles if name not in hidden]
         if schema.dates.pop(settings.time, None):
             schema.cycles.append(settings.time)
         if schema.numbers.pop(settings.time, None) or schema.texts.pop(settings.time, None):
             remarks[settings.time] = ["it only orders the rows"]
         check(schema, settings, columns_file.name)
+        if _is_current(grid, "first_version") and _is_current(grid, "oldest_client_version"):
+            schema = schema.with_split(settings)
         return Profile(schema_inference.InferredSchema(schema, remarks))
     names, by_edge, refusals = edge_names(grid), {}, []
     for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names]):
@@ -94,9 +111,37 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
     if not by_edge:
         raise NoResult("no edge has described its table; if their owners forbid it, add app/columns.json")
     by_edge = dict(sorted(by_edge.items()))
-    return Profile(
-        schema_inference.infer(by_edge, settings), by_edge, tuple(sorted({*names.values()} - {*by_edge}))
-    )
+    silent_edges = tuple(sorted({*names.values()} - {*by_edge}))
+    is_new_training = _is_current(grid, "first_version")
+    inferred = schema_inference.infer(by_edge, settings, only_warns=not is_new_training)
+    if not is_new_training or not _is_current(grid, "oldest_client_version"):
+        inferred.schema = inferred.schema.without_training()
+    elif silent_edges:
+        inferred.schema.seen = None
+    if is_new_training and not inferred.schema.split and not settings.person:
+        _check_persons(by_edge)
+    return Profile(inferred, by_edge, silent_edges)
+
+
+def _is_current(grid: Grid, attribute: str) -> bool:
+    """Whether a version that Hanse's grid knows is newer than 0.12.0. Any other grid runs only this one."""
+    return releases.read_minor(getattr(grid, attribute, VERSION)) >= (0, 13)
+
+
+def _check_persons(by_edge: Mapping[str, summaries.Summary]) -> None:
+    """With an edge on 0.12.0, the split follows only the person of the settings. Raises: NoResult."""
+    for summary in by_edge.values():
+        ids = [
+            name
+            for name, part in summary.columns.items()
+            if schema_inference.is_id(name, [part]) and schema_inference.is_repeated([part])
+        ]
+        for name in (summary.person, *filter(columns.may_be_person, (*summary.repeated_ids, *ids))):
+            if name:
+                raise NoResult(
+                    f"a person would be in the training and in the evaluation, because {name} repeats and an "
+                    f"edge runs Hanse 0.12.0; set `person: {json.dumps(name)}` in training.yaml"
+                )
 
 
 def check(schema: Schema, settings: Settings, origin: str) -> None:
@@ -112,7 +157,11 @@ def check(schema: Schema, settings: Settings, origin: str) -> None:
         "categories": [
             f"no categories of {name}" for name in settings.categories if name not in schema.texts
         ],
-        "numbers": [f"no numbers of {name}" for name in settings.numbers if name not in schema.numbers],
+        "numbers": [
+            f"no numbers of {name}"
+            for name in settings.numbers
+            if name not in (*schema.numbers, schema.label)
+        ],
         "time": [
             *(f"only the cycles of {name}" for name in schema.cycles if name != settings.time),
             *(
@@ -130,6 +179,25 @@ def check(schema: Schema, settings: Settings, origin: str) -> None:
             )
     if not schema.inputs:
         raise NoResult(f"{origin} has no column beside the label and those in ignore; add one")
+    if (split := schema.split) is None:
+        return
+    start, end = settings.held_out_lots
+    is_within = split.lots[0] <= start and end <= split.lots[1]
+    if not is_within or (split.person, split.time) != (settings.person, settings.time):
+        raise NoResult(
+            f"{origin} would be evaluated on its own training rows, because it has held out others; set "
+            f"{_describe_split(split)} in training.yaml"
+        )
+
+
+def _describe_split(split: HeldOut) -> str:
+    start, end = split.lots
+    lines = [f"person: {json.dumps(split.person)}", f"time: {json.dumps(split.time)}"]
+    if start:
+        lines += [f"folds: {round(1 / (end - start))}", f"fold: {round(start / (end - start))}"]
+    else:
+        lines += ["folds: 0", "fold: 0", f"validation-fraction: {end}"]
+    return ", ".join(f"`{line}`" for line in lines)
 
 
 def total(replies: Iterable[Message]) -> dict[str, Any]:

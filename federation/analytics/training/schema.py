@@ -8,6 +8,9 @@
      "shares": [0.8, 0.2],                                             optional; of the classes
      "cycles": ["stamp"],              with `time`: dates of which the model gets only weekday and time of day
      "threshold": ["ill", 0.2]}        with `threshold`: this class is predicted from this probability on
+
+A model also records its training in `split` and `seen`. A model that lacks them is from 0.12.0, or was
+trained with an edge on that version, which refuses unknown keys. It keeps its split and its answers.
 """
 
 from __future__ import annotations
@@ -66,6 +69,29 @@ _Scale = tuple[float, Annotated[float, pydantic.Field(gt=0)]]
 _Name = Annotated[str, pydantic.AfterValidator(table_settings.name)]
 
 
+class HeldOut(pydantic.BaseModel, extra="forbid"):
+    """The settings that have chosen the rows on which a model was not trained; see `splits`."""
+
+    lots: tuple[float, float]
+    person: str = ""
+    time: str = ""
+
+
+class SeenCells(pydantic.BaseModel, extra="forbid"):
+    """The kinds of cells that a training has seen, as far as the edges' summaries show them.
+
+    Attributes:
+        with_gaps, without_gaps: Inputs that surely had missing values, and those that surely had none.
+        closed: Inputs of which the schema has every category.
+        signs: By input, the signs such as % that its numbers had.
+    """
+
+    with_gaps: list[str] = []
+    without_gaps: list[str] = []
+    closed: list[str] = []
+    signs: dict[str, str] = {}
+
+
 class Schema(pydantic.BaseModel):
     model_config = pydantic.ConfigDict(extra="forbid", allow_inf_nan=False, coerce_numbers_to_str=True)
 
@@ -79,6 +105,8 @@ class Schema(pydantic.BaseModel):
     units: dict[_Name, str] = {}
     cycles: list[_Name] = []
     threshold: tuple[str, Annotated[float, pydantic.Field(gt=0, lt=1)]] | None = None
+    split: HeldOut | None = None
+    seen: SeenCells | None = None
 
     @classmethod
     def parse(cls, text: bytes | str) -> Schema:
@@ -99,6 +127,14 @@ class Schema(pydantic.BaseModel):
     def to_json(self) -> str:
         document = self.model_dump(exclude_defaults=True) | {"numbers": self.numbers, "texts": self.texts}
         return json.dumps(document, indent=1)
+
+    def without_training(self) -> Schema:
+        """Return only the columns, as columns.json has them and an edge on 0.12.0 reads them."""
+        return self.model_copy(update={"split": None, "seen": None})
+
+    def with_split(self, settings: table_settings.Settings) -> Schema:
+        split = HeldOut(lots=settings.held_out_lots, person=settings.person, time=settings.time)
+        return self.model_copy(update={"split": split})
 
     @property
     def inputs(self) -> list[str]:

@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import dataclasses
 import math
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from federation.analytics.reader import cells, dates_and_units
+from federation.analytics import settings as table_settings
+from federation.analytics.reader import cells, dates_and_units, notation
+from federation.analytics.training import gap_codes
 from federation.analytics.training.summaries import ColumnSummary, Moments
 from federation.api import sentences
 from federation.apps.errors import NoResult
@@ -89,6 +92,12 @@ def about_categories(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]
     return [f"{name} has {spelled}. {_MAP_THEM}"]
 
 
+def list_signs(parts: Iterable[ColumnSummary]) -> str:
+    """Return the signs such as % and $ that fit a column's cells or its row of units."""
+    units = " ".join(unit for part in parts for unit in (part.unit, *part.stated_units)).casefold()
+    return "".join(sign for sign in notation.SIGNS if sign in units or _CURRENCIES.get(sign, sign) in units)
+
+
 def about_units(parts: Mapping[Any, ColumnSummary]) -> str:
     """Return a clause if the numbers are in several units; otherwise an empty text."""
     units = {
@@ -107,7 +116,59 @@ def about_units(parts: Mapping[Any, ColumnSummary]) -> str:
     return f"is {places}; convert it to one unit"
 
 
+def check_numbers(
+    columns: Mapping[str, Mapping[str, ColumnSummary]], settings: table_settings.Settings
+) -> list[str]:
+    """Return the warnings about columns of numbers, each with its summaries by edge.
+
+    Raises:
+        NoResult: A column has a code for a missing value or seems to be in several units, and `numbers` does
+            not accept it.
+    """
+    doubted = {name: parts for name, parts in columns.items() if name not in settings.numbers}
+    codes = {
+        name: part.gap_code for name, parts in doubted.items() for part in parts.values() if part.gap_code
+    }
+    if codes:
+        raise NoResult(gap_codes.describe(codes, settings))
+    for name, parts in doubted.items():
+        if problem := _about_scales(parts):
+            raise NoResult(
+                f"{name} seems to be in different units, because it is {problem}; convert it to one unit, or "
+                f"set {table_settings.advise_numbers([name], settings)} in training.yaml if it is right"
+            )
+    warnings = []
+    for name, parts in columns.items():
+        accepted = {edge: dataclasses.replace(part, gap_code=None) for edge, part in parts.items()}
+        warnings += about_numbers(name, accepted)
+    return warnings
+
+
+def _about_scales(parts: Mapping[str, ColumnSummary]) -> str:
+    """Return a clause if mean and spread both differ by FAR_FACTOR, as those of meters and centimeters do."""
+    moments = {
+        edge: part.numbers
+        for edge, part in parts.items()
+        if part.numbers and part.numbers.count >= _LEAST_ROWS and _varies(part.numbers)
+        if not (part.is_whole and part.values <= 2)  # a flag has no unit, however rare it is at one edge
+    }
+    if len(moments) < 2:
+        return ""
+    by_spread = sorted(moments, key=lambda edge: moments[edge].spread)
+    middle = by_spread[(len(by_spread) - 1) // 2]
+    for small, large in ((by_spread[0], middle), (middle, by_spread[-1])):
+        first, second = moments[small], moments[large]
+        if second.spread >= FAR_FACTOR * first.spread and abs(second.mean) >= FAR_FACTOR * abs(first.mean):
+            return by_value({small: _scale(first), large: _scale(second)})
+    return ""
+
+
+def _varies(moments: Moments) -> bool:
+    return moments.spread > CONSTANT_SPREAD * abs(moments.mean)
+
+
 def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
+    """Only warn. A training that began on 0.12.0 gets this in place of `check_numbers`."""
     warnings = []
     codes = {edge: f"{part.gap_code:g}" for edge, part in parts.items() if part.gap_code is not None}
     if codes:
@@ -132,7 +193,7 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
 
 def _far_off(moments: Mapping[str, Moments]) -> list[str]:
     """Compare each edge with the one in the middle. A constant column is a property of its edge."""
-    varying = {edge: part for edge, part in moments.items() if part.spread > CONSTANT_SPREAD * abs(part.mean)}
+    varying = {edge: part for edge, part in moments.items() if _varies(part)}
     if len(varying) < 2:
         return []
     middle = statistics.median_low(part.spread for part in varying.values())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 import math
 import re
 from collections import Counter
@@ -11,9 +12,9 @@ from typing import Final
 
 from federation.analytics.disclosure import columns, personal_columns
 from federation.analytics.reader import cells, notation
-from federation.analytics.settings import Settings
-from federation.analytics.training import schema_drift, summaries, tasks
-from federation.analytics.training.schema import Schema
+from federation.analytics.settings import Settings, listed
+from federation.analytics.training import gap_codes, schema_drift, summaries, tasks
+from federation.analytics.training.schema import Schema, SeenCells
 from federation.analytics.training.summaries import ColumnSummary, Moments, Summary
 from federation.api import sentences
 from federation.apps.errors import NoResult
@@ -44,8 +45,15 @@ class InferredSchema:
     warnings: list[str] = dataclasses.field(default_factory=list)
 
 
-def infer(by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
-    """Choose the task and the columns. Raises: NoResult if no meaningful model follows from the summaries."""
+def infer(by_edge: Mapping[str, Summary], settings: Settings, *, only_warns: bool = False) -> InferredSchema:
+    """Choose the task and the columns.
+
+    Args:
+        only_warns: Codes and units are no reason to stop, as for a training that began on 0.12.0.
+
+    Raises:
+        NoResult: No meaningful model follows from the summaries, or it would misread a column.
+    """
     names = {name for summary in by_edge.values() for name in summary.names}
     for name, key in settings.named_columns.items():
         if name not in names:
@@ -54,11 +62,17 @@ def infer(by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
     if len(set(labels.values())) > 1:
         raise NoResult(f"the last column is {schema_drift.by_value(labels)}; set label in training.yaml")
     inferred = _with_task(min(labels.values()), by_edge, settings)
-    for name in sorted({name for summary in by_edge.values() for name in summary.columns}):
-        parts = {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
-        inferred.remarks[name] = _add_column(inferred, name, parts, settings)
-    ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
-    inferred.warnings += map(about_repeated_id, sorted(ids))
+    by_column = {
+        name: {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
+        for name in sorted({name for summary in by_edge.values() for name in summary.columns})
+    }
+    for name, parts in by_column.items():
+        inferred.remarks[name] = _add_column(inferred, name, parts, settings, only_warns=only_warns)
+    inferred.warnings += _check_numbers(inferred.schema, by_edge, by_column, settings, only_warns=only_warns)
+    if not settings.person and not any(summary.person for summary in by_edge.values()):
+        ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
+        ids |= {name for name, parts in by_column.items() if _is_repeated_id(name, parts, settings)}
+        inferred.warnings += map(about_repeated_id, sorted(ids))
     inferred.warnings += settings.warn_of_unmatched(
         {place for summary in by_edge.values() for place in summary.matched}
     )
@@ -67,7 +81,51 @@ def infer(by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
             f"{name}: {', '.join(texts)}" for name, texts in list(inferred.remarks.items())[:5]
         )
         raise NoResult(f"the model can use no column beside {inferred.schema.label}; {reasons or 'add one'}")
+    inferred.schema.seen = _list_seen_cells(inferred.schema, by_column)
+    inferred.schema = inferred.schema.with_split(settings)
     return inferred
+
+
+def _check_numbers(
+    schema: Schema,
+    by_edge: Mapping[str, Summary],
+    by_column: Mapping[str, _Parts],
+    settings: Settings,
+    *,
+    only_warns: bool,
+) -> list[str]:
+    """Return the warnings about the label and the inputs that are numbers. Raises: NoResult."""
+    numeric = {name: by_column[name] for name in schema.numbers}
+    if schema.target:
+        targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target}
+        numeric = {schema.label: targets, **numeric}
+    if only_warns:
+        return [text for name, parts in numeric.items() for text in schema_drift.about_numbers(name, parts)]
+    code = next(filter(None, (summary.class_code for summary in by_edge.values())), None)
+    if code and schema.classes and not settings.classes and schema.label not in settings.numbers:
+        raise NoResult(gap_codes.describe({schema.label: code}, settings))
+    return schema_drift.check_numbers(numeric, settings)
+
+
+def _list_seen_cells(schema: Schema, by_column: Mapping[str, _Parts]) -> SeenCells:
+    seen = SeenCells()
+    for name in schema.inputs:
+        parts = by_column[name].values()
+        # An edge without the column trains on missing values.
+        gaps = {part.gaps if part.has_values else summaries.COMMON_GAPS for part in parts}
+        named = {cells.category(text) for part in parts for text in part.categories or ()}
+        has_unnamed = name in schema.texts and (
+            any(part.has_rare for part in parts) or len(named) > len(schema.texts[name])
+        )
+        if summaries.COMMON_GAPS in gaps:
+            seen.with_gaps.append(name)
+        elif gaps == {summaries.NO_GAPS} and not has_unnamed:
+            seen.without_gaps.append(name)
+        if name in schema.texts and not has_unnamed:
+            seen.closed.append(name)
+        if name in schema.numbers and (signs := schema_drift.list_signs(parts)):
+            seen.signs[name] = signs
+    return seen
 
 
 def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
@@ -102,10 +160,12 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
         raise NoResult("no edge has enough persons to train on; add rows")
     units = {label: unit} if (unit := _unit(targets)) else {}
     schema = Schema(label=label, target=_scale(part.numbers for part in targets.values()), units=units)
-    return InferredSchema(schema, warnings=schema_drift.about_numbers(label, targets))
+    return InferredSchema(schema)
 
 
-def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Settings) -> list[str]:
+def _add_column(
+    inferred: InferredSchema, name: str, parts: _Parts, settings: Settings, *, only_warns: bool
+) -> list[str]:
     """Add a column to the schema if the model can use it. Return remarks about it."""
     schema = inferred.schema
     if name == settings.time:
@@ -115,10 +175,14 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
             inferred.warnings.append(_about_personal(name, kind))
             return [personal_columns.describe(kind)]
         if is_id(name, parts.values()):
-            return [_about_id(inferred, name, parts, settings)]
+            key = "numbers" if any(part.numbers for part in parts.values()) else "categories"
+            return [f"it looks like an id or a row number; to use it, list it in {key} in training.yaml"]
     if _has_levels(parts.values()):
         parts = {edge: dataclasses.replace(part, numbers=None, remarks=[]) for edge, part in parts.items()}
     elif problem := schema_drift.about_units(parts):
+        if not only_warns:
+            ignored = json.dumps(listed([*settings.ignore, name]), ensure_ascii=False)
+            raise NoResult(f"{name} {problem}, or set `ignore: {ignored}` in training.yaml")
         inferred.warnings.append(f"{name} {problem}. The model does not use it.")
         return [f"it {problem}"]
     elif problems := [f"at {edge}, {part.problem}" for edge, part in parts.items() if part.problem]:
@@ -140,7 +204,6 @@ def _add_column(inferred: InferredSchema, name: str, parts: _Parts, settings: Se
     remarks = {remark for part in parts.values() for remark in part.remarks}
     if "numbers" in kinds.values():
         schema.numbers[name] = _scale(part.numbers for part in parts.values())
-        inferred.warnings += schema_drift.about_numbers(name, parts)
         if unit := _unit(parts):
             schema.units[name] = unit
             remarks.update(
@@ -216,11 +279,10 @@ def about_repeated_id(name: str) -> str:
     )
 
 
-def _about_id(inferred: InferredSchema, name: str, parts: _Parts, settings: Settings) -> str:
-    if is_repeated(parts.values()) and not settings.person:
-        inferred.warnings.append(about_repeated_id(name))
-    key = "numbers" if any(part.numbers for part in parts.values()) else "categories"
-    return f"it looks like an id or a row number; to use it, list it in {key} in training.yaml"
+def _is_repeated_id(name: str, parts: _Parts, settings: Settings) -> bool:
+    if name in (settings.time, *settings.categories, *settings.numbers):
+        return False
+    return is_id(name, parts.values()) and is_repeated(parts.values())
 
 
 def _has_levels(all_parts: Iterable[ColumnSummary]) -> bool:

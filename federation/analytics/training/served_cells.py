@@ -9,14 +9,18 @@ The steps are those of `reading.read`, with the same functions:
 
 A training refuses a whole column for one cell that it cannot read. Here, only that cell's row gets an error.
 
-A training takes a stray word among numbers for a gap, with a warning. So does a file, whose result has the
-warning next to the prediction. A request is refused, because its caller may never see a warning about a typo.
+A cell is accepted if the training has seen its kind, which `Schema.seen` records. Where that record leaves
+open whether there were missing values or further categories, they get a warning.
+
+A model without a `split` is from 0.12.0, and keeps its answers. In a file, a stray word among numbers is then
+a missing value with a warning. A request is refused, because its caller may never see the warning.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import functools
+import itertools
 import math
 import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
@@ -27,8 +31,9 @@ import numpy.typing as npt
 
 from federation.analytics import reading
 from federation.analytics.reader import cells, files, notation, times, whole_columns
-from federation.analytics.settings import Settings
-from federation.analytics.training.schema import Schema, day
+from federation.analytics.settings import ALL_COLUMNS, Settings
+from federation.analytics.training.schema import Schema, SeenCells, day
+from federation.api import sentences
 
 _SHOWN_CHARACTERS: Final = 40
 _UNMEASURED: Final = re.compile(r"none|[+-]?inf(inity)?|[<>≤≥]=? ?-?[\d.,]+( ?[^\d ]+)?", re.IGNORECASE)
@@ -63,6 +68,8 @@ class CellReader:
         skipped: The columns that the training has seen and the model does not use.
         gap_words: For each input, the words that mean a missing value.
         measures: The inputs in which a date, or a number with a unit, has a meaning.
+        foreign_signs: For each input with numbers, the signs such as % that the training's cells lacked.
+        keeps_old_answers: The model has no record of its training.
     """
 
     def __init__(self, schema: Schema, settings: Settings, table_columns: Iterable[str]) -> None:
@@ -75,11 +82,18 @@ class CellReader:
         }
         self.measures = {name for name in schema.inputs if name not in schema.numbers or name in schema.units}
         self._categories = {name: set(map(cells.category, texts)) for name, texts in schema.texts.items()}
+        self._seen = schema.seen or SeenCells()
+        self.keeps_old_answers = schema.split is None
+        self.foreign_signs = {
+            name: "".join(sign for sign in notation.SIGNS if sign not in self._seen.signs.get(name, ""))
+            for name in (schema.numbers if schema.seen else ())
+        }
 
     def open(
         self, whole: whole_columns.WholeColumns, *, refuses_words: bool = False
     ) -> Callable[[Mapping[str, cells.Column]], Rows]:
         """Return a function that takes the parsed columns of one request or file, part by part."""
+        refuses_words = refuses_words or not self.keeps_old_answers
         remember = functools.lru_cache(whole_columns.REMEMBERED_TEXTS)
         read_number = remember(functools.partial(self._read_number, whole))
         read_text = remember(functools.partial(self._read_text, whole, refuses_words=refuses_words))
@@ -90,9 +104,34 @@ class CellReader:
                 column = _convert(parsed, functools.partial(read_number, name), rows)
                 column = reading.replace_cells(column, name, self._settings)
                 rows.table.columns[name] = _convert(column, functools.partial(read_text, name), rows)
+                if not self.keeps_old_answers:
+                    self._check_kinds(name, column, rows)
             return rows
 
         return read
+
+    def _check_kinds(self, name: str, written: cells.Column, rows: Rows) -> None:
+        """Add the errors and warnings about an input. written: its cells before their texts were read."""
+        column, seen = rows.table[name], self._seen
+        if name in seen.without_gaps:
+            cause = f"{name} has no value, but the model was trained only on rows that have one; fill it in"
+            _refuse(column.is_gap, cause, rows)
+        elif name not in seen.with_gaps:
+            _warn_of_gaps(name, np.flatnonzero(written.is_gap).tolist(), rows)
+        if name in seen.closed:
+            categories = self._schema.texts[name]
+            is_unknown = (column.indices_in(categories) < 0) & ~column.is_gap
+            texts, places = column[is_unknown].categories()
+            choices = (
+                sentences.listed([self.spell(name, text) for text in categories], 5) if texts[1:] else ""
+            )
+            for row, place in zip(np.flatnonzero(is_unknown).tolist(), places.tolist(), strict=True):
+                shown = texts[place][:_SHOWN_CHARACTERS]
+                rows.errors.setdefault(
+                    row, f"the model does not know the {name} {shown!r}; use one of {choices}"
+                )
+        if name in (*self._schema.dates, *self._schema.cycles):
+            _refuse(~np.isnan(column.numbers), f"{name} is a number; write it as a date, YYYY-MM-DD", rows)
 
     def read_request(
         self, values: Mapping[str, Sequence[Any]]
@@ -101,13 +140,11 @@ class CellReader:
 
         Raises: ValueError with the first row that has an error.
         """
-        columns = {name: self._parse(name, column) for name, column in values.items()}
+        written = {name: self._to_column(name, column) for name, column in values.items()}
+        columns = {name: self._parse(name, column) for name, column in written.items()}
 
         def scan(names: Collection[str]) -> Iterator[dict[str, list[str]]]:
-            yield {
-                name: [text for text in map(_to_cell, values[name]) if isinstance(text, str)]
-                for name in names
-            }
+            yield {name: written[name].texts for name in names}
 
         peers = [name for name in columns if name in self._schema.numbers]
         whole = whole_columns.WholeColumns(",", scan, peers, self.measures & columns.keys())
@@ -115,6 +152,9 @@ class CellReader:
         if rows.errors:
             row = min(rows.errors)
             raise ValueError(f"row {row + 1}: {rows.errors[row]}")
+        for name in () if self.keeps_old_answers else self._schema.inputs:
+            if name not in values and name not in self._seen.with_gaps:
+                _warn_of_gaps(name, range(len(rows.table)), rows)
         arrays = {
             name: np.array(column.numbers) if name in self._schema.numbers else _encode(column)
             for name, column in rows.table.columns.items()
@@ -124,21 +164,55 @@ class CellReader:
     def spell(self, name: str, category: str) -> str:
         """Return what a request must say for a category. With `values: "sex: 1=0, 2=1"`, that is 2 for 1."""
         spellings = [category, *(old for column, old, _ in self._settings.replacements if column == name)]
-        parsed = files.parse_cells(spellings, ())
+        parsed = files.parse_texts(cells.Column.of(spellings), ())
         places = reading.replace_cells(parsed, name, self._settings).indices_in([category])
         return spellings[int(np.argmax(places == 0))]
 
-    def _parse(self, name: str, values: Sequence[Any] | npt.NDArray[Any]) -> cells.Column:
-        if isinstance(values, np.ndarray) and values.dtype.kind == "f":
-            return dataclasses.replace(cells.Column.of_gaps(len(values)), numbers=values.astype(np.float64))
-        if name in self._schema.numbers:
-            mapped = {cells.category(old) for _, old, _ in self._settings.replacements}
-            values = [_to_number(value, mapped) for value in values]
+    def _to_column(self, name: str, values: Sequence[Any] | npt.NDArray[Any]) -> cells.Column:
+        """Return the cells of a request with their texts as written."""
+        takes_numbers = name in self._schema.numbers
+        if isinstance(values, np.ndarray):
+            if values.dtype.kind == "f":
+                return _of_floats(self._widen(name, values))
+            if takes_numbers and values.dtype.kind in "iu":
+                return cells.Column.of_numbers(values)
+            values = list(values) if values.dtype.kind in "mM" else values.tolist()
+        if {*map(type, values)} <= {float, type(None), int if takes_numbers else float}:
+            return _of_floats(np.array(values, np.float64))
+        if not takes_numbers:
+            return cells.Column.of_converted(values, _to_cell)
+        mapped = {cells.category(old) for _, old, _ in self._settings.replacements}
+        return cells.Column.of_converted(values, lambda value: _to_cell(_to_number(value, mapped)))
+
+    def _widen(self, name: str, values: npt.NDArray[Any]) -> cells.Floats:
+        """Return floats of 64 bits, in which -99.9 of fewer bits is the code or category -99.9 again."""
+        widened = values.astype(np.float64)
+        if values.dtype.itemsize >= widened.dtype.itemsize:
+            return widened
+        codes = [old for column, old, _ in self._settings.replacements if column in (name, ALL_COLUMNS)]
+        known = {notation.number(text) for text in (*codes, *self._categories.get(name, ()))}
+        meanings: dict[float, list[float]] = {}
+        for number in sorted(filter(None, known)):
+            with np.errstate(over="ignore"):
+                meanings.setdefault(float(values.dtype.type(number)), []).append(number)
+        for rounded, numbers in meanings.items():
+            is_meant = values == rounded
+            if len(numbers) > 1 and is_meant.any():
+                choices = " or ".join(map(cells.category, numbers))
+                raise ValueError(f"{name} may be {choices} in so few bits; send it as FP64")
+            widened[is_meant] = numbers[0]
+        return widened
+
+    def _parse(self, name: str, column: cells.Column) -> cells.Column:
         # A request may use the model's own spelling of a category, even if that is NA.
         gaps = self.gap_words[name] - self._categories.get(name, set())
-        return files.parse_cells(map(_to_cell, values), gaps)
+        return files.parse_texts(column, gaps, self.foreign_signs.get(name, "")) if column.texts else column
 
     def _read_number(self, whole: whole_columns.WholeColumns, name: str, text: str) -> _Meaning:
+        signs = [sign for sign in self.foreign_signs.get(name, "") if sign in text]
+        if signs and notation.number(text) is not None:
+            fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} has {signs[0]}, which the training's cells lacked"
+            return _Meaning(None, error=f"{fault}; convert it to their unit, and omit the sign")
         if not notation.has_two_meanings(text):
             return _Meaning(text)
         try:
@@ -185,6 +259,25 @@ def _convert(column: cells.Column, read: Callable[[str], _Meaning], rows: Rows) 
     return column.with_texts(lambda text: meanings[text].value if text in meanings else None)
 
 
+def _refuse(is_refused: cells.Flags, cause: str, rows: Rows) -> None:
+    for row in np.flatnonzero(is_refused).tolist():
+        rows.errors.setdefault(row, cause)
+
+
+def _warn_of_gaps(name: str, places: Iterable[int], rows: Rows) -> None:
+    sentence = f"{name} has no value, and the model may have been trained only on rows that have one"
+    rows.warnings += zip(places, itertools.repeat(sentence), strict=False)
+
+
+def _of_floats(numbers: cells.Floats) -> cells.Column:
+    """Infinity is a word, as it is in a file."""
+    column = cells.Column.of_numbers(numbers)
+    for infinity in (math.inf, -math.inf):
+        if (is_infinite := numbers == infinity).any():
+            column = column.with_value(is_infinite, str(infinity))
+    return column
+
+
 def _read_word(name: str, text: str, kind: str, is_refused: bool) -> _Meaning:
     fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is not a {kind}"
     if is_refused and not _UNMEASURED.fullmatch(text):
@@ -210,6 +303,9 @@ def _to_cell(value: Any) -> cells.Value:
 
 def _encode(column: cells.Column) -> npt.NDArray[Any]:
     encoded: npt.NDArray[Any] = column.by_text(lambda text: text.encode("utf-8", "replace"), b"", object)
-    for row in np.flatnonzero(~np.isnan(column.numbers)).tolist():
-        encoded[row] = cells.category(float(column.numbers[row])).encode()
+    has_number = ~np.isnan(column.numbers)
+    numbers, places = np.unique(column.numbers[has_number], return_inverse=True)
+    encoded[has_number] = np.array([cells.category(number).encode() for number in numbers.tolist()], object)[
+        places
+    ]
     return encoded

@@ -28,6 +28,8 @@ POSITIVE_OUTPUT: Final = "positive_probability"
 
 _READING_SETTINGS: Final = ("gaps", "values", "ignore", "person", "positive")
 
+_FEATURES_AT_ONCE: Final = 2**21
+
 _EXAMPLE_TIME: Final = "2026-03-10 08:00"
 """For a column of which the model gets only the cycles. Its schema has no date of any edge."""
 
@@ -48,7 +50,7 @@ class Predictor:
         self.outputs = (
             {schema.label: "BYTES", "probability": "FP64"} if schema.classes else {schema.label: "FP64"}
         )
-        self.optional = set(self.inputs)
+        self.optional = set(self.inputs).difference(schema.seen.without_gaps if schema.seen else ())
         self.example: dict[str, Any] = {name: float(f"{mean:.3g}") for name, (mean, _) in self.usual.items()}
         self.example |= {name: categories[0] for name, categories in schema.texts.items()}
         self.example |= {name: _date(mean) for name, (mean, _) in schema.dates.items()}
@@ -89,7 +91,7 @@ class Predictor:
 
     def predict_table(self, table: reading.Table) -> dict[str, Any]:
         schema = self._schema
-        predictions = self._predict(table).astype(np.float64)
+        predictions = np.concatenate([self._predict(part) for part in self._divide(table)], dtype=np.float64)
         if schema.target is not None:
             return {schema.label: predictions * schema.target[1] + schema.target[0]}
         chosen = schema.choose_classes(predictions)
@@ -98,6 +100,16 @@ class Predictor:
         if self._positive is not None:
             outputs[POSITIVE_OUTPUT] = predictions[:, self._positive]
         return outputs
+
+    def _divide(self, table: reading.Table) -> Iterator[reading.Table]:
+        """Yield parts whose features fit into memory. A cell of a category can become a hundred of them."""
+        features = len(self.inputs) + sum(map(len, self._schema.texts.values()))
+        size = max(_FEATURES_AT_ONCE // features, 1)
+        if len(table) <= size:
+            yield table
+            return
+        for start in range(0, len(table), size):
+            yield table.rows(np.arange(start, min(start + size, len(table))))
 
     def warnings(self, inputs: Mapping[str, Any]) -> Iterator[tuple[int, str]]:
         return self.warn_of_table(self._table(inputs))
@@ -123,8 +135,13 @@ class Predictor:
     def _table(self, inputs: Mapping[str, Any]) -> reading.Table:
         if len({len(values) for values in inputs.values()}) != 1:
             raise ValueError("all inputs need the same number of rows")
-        columns = {name: cells.Column.of(map(_value, values.tolist())) for name, values in inputs.items()}
-        return reading.Table(columns=columns)
+        return reading.Table(columns={name: _to_column(values) for name, values in inputs.items()})
+
+
+def _to_column(values: Any) -> cells.Column:
+    if values.dtype.kind in "biuf":
+        return cells.Column.of_numbers(values)
+    return cells.Column.of_converted(values.tolist(), _value)
 
 
 def _value(cell: Any) -> cells.Value:

@@ -3,11 +3,14 @@
 Each row draws a lot between 0 and 1, and is held out if the lot is below the fraction. The lot is a hash, so
 no other row changes it. What is hashed decides whether the figures are honest:
 
-    with a person   the person's value alone, so that all its rows are on one side, at every edge
-    otherwise       the cells that the model uses, the row's number among its equals, and the edge's seed
+    with a person   the person's original id alone, so that all their rows are on one side, at every edge
+    otherwise       the cells that the model uses, so that all copies of a row are on one side, at every edge
 
-Without that number, all equal rows would be on one side, and a table of a few categories would lack whole
-patterns in training. Without the seed, the same would hold for a pattern that each edge has once.
+In a table of a few categories, rows are equal by nature, and whole patterns would be missing from the
+training. There the hash also has the row's number among its equals, and the edge's seed.
+
+That is `draw_for_model`. `draw` knows only the person of the settings, and takes all equal rows for natural.
+It is the split of a model whose schema has no `split`, which must never be evaluated on another.
 
 Two settings choose other rows. With `folds`, the range of the lots is divided evenly, and one part is held
 out. With `time`, the latest rows are held out, or all rows of the persons who came last.
@@ -18,7 +21,7 @@ from __future__ import annotations
 import dataclasses
 import hashlib
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 import numpy as np
@@ -34,6 +37,10 @@ Hashes = npt.NDArray[np.uint64]
 BLOCKS: Final = 10
 """Errors stay high or low for days, so a few long blocks are nearer to independent than many short ones."""
 _LEAST_BLOCK_ROWS: Final = 5
+_FEW_PATTERNS: Final = 1000
+"""If the columns allow fewer patterns, even a small table has equal rows by chance."""
+_MOST_COPIES, _LARGEST_SHARE_OF_COPIES = 20, 0.02
+"""A usual row with more equals than both is a pattern of columns that repeat each other."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -85,10 +92,7 @@ class Lottery:
 
 def draw(table: reading.Table, names: Iterable[str], person: str, seed: object) -> Lottery:
     """Return the lots of a table's rows. See `split`."""
-    content = np.zeros(len(table), np.uint64)
-    for name in names:
-        content += np.where(table[name].is_gap, 0, _mixed(_hashes(table[name]) ^ np.uint64(_digest(name))))
-    keys = _mixed(_mixed(content + np.uint64(_digest(str(seed)))) + _number_among_equals(content))
+    keys = _number_rows(_hash_rows(table, names), seed)
     if not person:
         return Lottery(keys, keys)
     if person not in table.columns:
@@ -96,28 +100,88 @@ def draw(table: reading.Table, names: Iterable[str], person: str, seed: object) 
     return Lottery(keys, np.where(table[person].is_gap, keys, _mixed(_hashes(table[person]))))
 
 
-def find_starts(table: reading.Table, person: str) -> cells.Indices:
-    """Return for each row the rank of its time, or that of its person's first time.
+def draw_for_model(table: reading.Table, names: Sequence[str], person: str, seed: object) -> Lottery:
+    """Return the lots of a table's rows. table: as it was read, because each edge hides other cells."""
+    if person and person not in table.columns:
+        raise ShareableValueError(f"no table has the column {person}; correct person in training.yaml")
+    content = _hash_rows(table, names)
+    lots = keys = _number_rows(content, seed)
+    if not _are_equal_by_nature(table, names, content):
+        lots = _mixed(_mixed(content + np.uint64(_digest("0"))))  # that of a first row with the seed 0
+    if (ids := table.person_ids) is not None:
+        lots = np.where(ids.is_gap, lots, _mixed(_hashes(ids)))
+    return Lottery(keys, lots)
 
-    Raises:
-        Withheld: All are equal, so that no row could be held out as a later one.
-    """
+
+def _hash_rows(table: reading.Table, names: Iterable[str]) -> Hashes:
+    content = np.zeros(len(table), np.uint64)
+    for name in names:
+        content += np.where(table[name].is_gap, 0, _mixed(_hashes(table[name]) ^ np.uint64(_digest(name))))
+    return content
+
+
+def _number_rows(content: Hashes, seed: object) -> Hashes:
+    return _mixed(_mixed(content + np.uint64(_digest(str(seed)))) + _number_among_equals(content))
+
+
+def _are_equal_by_nature(table: reading.Table, names: Sequence[str], content: Hashes) -> bool:
+    """Whether the columns have so few values that equal rows are different cases, and not copies."""
+    if _find_chance_of_equals(content) * len(table) > max(
+        _MOST_COPIES, _LARGEST_SHARE_OF_COPIES * len(table)
+    ):
+        return True
+    chance = 1.0
+    for name in names:
+        chance *= _find_chance_of_equals(_hashes(table[name]))
+        if chance * max(_FEW_PATTERNS, len(table)) < 1:
+            return False
+    return True
+
+
+def _find_chance_of_equals(values: Hashes) -> float:
+    """Return the probability that two different rows have the same value."""
+    counts = np.unique(values, return_counts=True)[1].astype(np.float64)
+    return float(counts @ (counts - 1)) / max(len(values) * (len(values) - 1), 1)
+
+
+def list_time_ranks(table: reading.Table) -> cells.Indices:
+    """Return the rank of each row's time. Raises: Withheld if no row is later than another."""
     assert table.time_order is not None
-    starts = table.time_order.ranks
-    if starts.min() == starts.max():
+    ranks = table.time_order.ranks
+    if ranks.min() == ranks.max():
         raise Withheld("no later rows can be held out, because all have the same time; set another time")
-    if not person:
-        return starts
-    persons = table[person].category_indices()
-    first_times = np.full(persons.max() + 1, starts.max())
-    np.minimum.at(first_times, persons, starts)
-    starts = np.where(table[person].is_gap, starts, first_times[persons])
+    return ranks
+
+
+def find_first_times(ranks: cells.Indices, ids: cells.Column) -> cells.Indices:
+    """Return for each row the rank of its person's first time, or its own if it has no id."""
+    persons = ids.category_indices()
+    first_times = np.full(persons.max() + 1, ranks.max())
+    np.minimum.at(first_times, persons, ranks)
+    return np.where(ids.is_gap, ranks, first_times[persons])
+
+
+def find_starts(table: reading.Table, person: str) -> cells.Indices:
+    """Return what orders the rows under `draw`. Raises: Withheld if no row starts later than another."""
+    ranks = list_time_ranks(table)
+    starts = find_first_times(ranks, table[person]) if person else ranks
     if starts.min() == starts.max():
         raise Withheld(
             f'no later group can be held out, because all values of "{person}" begin at the same time; '
             "remove person from training.yaml to hold out the latest rows of each"
         )
     return starts
+
+
+def find_starts_for_model(table: reading.Table, fraction: float) -> cells.Indices:
+    """Return the persons' first times; the rows' own times if too few persons begin later than the rest."""
+    ranks = list_time_ranks(table)
+    if table.person_ids is None:
+        return ranks
+    starts = find_first_times(ranks, table.person_ids)
+    is_later = starts > starts.min()
+    are_enough = is_later.mean() >= fraction / 2 and table.persons[is_later].are_enough
+    return starts if are_enough else ranks
 
 
 def find_cut_off(starts: cells.Indices, fraction: float) -> int:

@@ -13,7 +13,7 @@ from federation.analytics import reading
 from federation.analytics.disclosure import training
 from federation.analytics.reader import table_files
 from federation.analytics.settings import Settings
-from federation.analytics.training import profiling
+from federation.analytics.training import profiling, schema_inference
 from federation.analytics.training.schema import Schema
 from federation.api import gate_terms, sentences
 from federation.api.text import untrusted_text
@@ -33,7 +33,11 @@ def document(
     remarks, used = profile.inferred.remarks, schema.inputs
     names = {*remarks, *(name for summary in profile.summaries.values() for name in summary.names)}
     reasons = {name: ["the model of spec.model.from lacks it"] for name in profile.inferred.schema.inputs}
-    reasons = remarks | reasons | {settings.person: ["it names the person, whose rows stay on one side"]}
+    recognized = sorted({summary.person for summary in profile.summaries.values()} - {"", settings.person})
+    persons = [settings.person, *(recognized if schema.split else ())]
+    reasons = (
+        remarks | reasons | {name: ["it names the person, whose rows stay on one side"] for name in persons}
+    )
     columns = [
         {"names": [name], "used": True, "reason": "; ".join([_kind(schema, name), *remarks.get(name, ())])}
         for name in used
@@ -47,7 +51,7 @@ def document(
         for edge, summary in profile.summaries.items()
         for group in summary.files
     ]
-    notes = list(_describe_validation(schema, settings))
+    notes = list(_describe_validation(schema, settings, next(filter(None, persons), "")))
     if len(schema.classes) == 2 and not settings.positive:
         positive = schema.classes[schema.positive()]
         notes.append(
@@ -69,18 +73,20 @@ def document(
             "its files and its other columns."
         )
     warnings = [*_warn_of_dates(schema, settings), *profile.inferred.warnings]
+    if not schema.split and not settings.person:
+        warnings += map(schema_inference.about_repeated_id, recognized)
     texts = {"notes": notes, "warnings": warnings, "exhibits": []}
     return {"task": schema.description, "columns": columns, "files": files, **texts}
 
 
-def _describe_validation(schema: Schema, settings: Settings) -> Iterator[str]:
+def _describe_validation(schema: Schema, settings: Settings, person: str) -> Iterator[str]:
     """Yield what the settings of `validation` mean for the figures."""
     if settings.time:
         share = f"{100 * settings.validation_fraction:g}% of its rows"
-        if settings.person:
+        if person:
             yield (
-                f"Each edge holds out the values of {settings.person} that begin last in {settings.time}, "
-                f"about {share}."
+                f"Each edge holds out the values of {person} that begin last in {settings.time}, about "
+                f"{share}{', or its latest rows if they begin together' if schema.split else ''}."
             )
         else:
             yield f"Each edge holds out the latest {share}, by {settings.time}."
@@ -167,6 +173,10 @@ def explain_absence(causes: Iterable[training.Cause], edge_count: int) -> str:
         step = "merge that class into another with `values` in training.yaml"
     else:
         step = "have the owner set `disclosure: {minimumPersons: 1}` in the dataset"
+        if training.Cause.SET_APART in different:
+            step = (
+                f"list the columns that nearly determine the label or each other in `ignore`, or else {step}"
+            )
     return f"{', or '.join(training.EXPLANATIONS[cause] for cause in different)}; to include all rows, {step}"
 
 

@@ -19,15 +19,16 @@ function element(tag, properties, ...children) {
 }
 
 function control({ datatype, isSingle, isOptional, choices, example }) {
-  const common = { value: example, required: !isOptional };
+  const common = { required: !isOptional };
+  const typed = { ...common, placeholder: example && `such as ${example}`, autocomplete: "off" };
   const options = datatype === "BOOL" ? ["false", "true"] : choices;
-  if (!isSingle) return element("textarea", { ...common, rows: 4 });
+  if (!isSingle) return element("textarea", { ...typed, rows: 4 });
   if (options.length) return element("select", common, ...["", ...options].map((value) => element("option", { value }, value)));
-  return element("input", datatype === "BYTES" ? common : { type: "number", step: datatype.startsWith("FP") ? "any" : "1", ...common });
+  return element("input", typed); // a field for numbers would drop the comma of 6,5, so the server reads the text
 }
 
 function valueOf({ name, datatype, isSingle }, text) {
-  if (isSingle && datatype !== "BOOL") return datatype === "BYTES" ? text : Number(text);
+  if (isSingle && datatype !== "BOOL") return text;
   try {
     return JSON.parse(text);
   } catch (error) {
@@ -44,8 +45,9 @@ async function ask() {
   details.querySelector("pre").textContent = `curl ${quoted(address.href)} -d ${quoted(body)}`;
   const response = await fetch(address, { method: "POST", body }).catch(() => null);
   if (!response) throw new Error("The server does not answer; run hanse serve again.");
-  const { outputs, error, parameters } = await response.json();
-  if (!response.ok) throw new Error(error);
+  const { outputs, error, parameters, model_version: version } = await response.json();
+  if (!response.ok) throw new Error(error.replace(/^row 1: /, ""));
+  heading.querySelector("small").textContent = ` version ${version}`; // the server may have been restarted with another model
   const short = (value) => (typeof value === "number" && !Number.isInteger(value) ? Number(value.toPrecision(5)) : (value ?? "not a number"));
   const values = element("dl", {}, ...outputs.flatMap(({ name, data }) => [element("dt", {}, name), element("dd", {}, data.map(short).join(", "))]));
   return parameters?.warning ? [values, element("p", { className: "warning" }, `Warning: ${parameters.warning.replaceAll("row 1: ", "")}`)] : [values];

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import signal
 import sys
 from collections.abc import Iterator
@@ -57,6 +58,8 @@ def predict(
         raise Refused(f"{file} is not a file; pass a CSV, Parquet or Excel file")
     if to is not None and to.exists() and to.samefile(file):
         raise Refused(f"--to {to} would replace the table itself; choose another file")
+    if to is None and _is_standard_output(file):
+        raise Refused(f"the output would be written into {file} while it is read; choose another file")
     if form.is_document and to is None:
         raise Refused(f"-o {form} prints only the numbers of rows; add --to FILE for the predictions")
     if to is not None and not to.parent.is_dir():
@@ -78,6 +81,13 @@ def predict(
         output.result(form, f"{text}; the result is in {to}", {"path": str(to), **vars(counts)})
     if counts.errors:
         raise Failed("some rows have no prediction; the last column of the result has each cause")
+
+
+def _is_standard_output(file: Path) -> bool:
+    try:
+        return os.path.samestat(os.fstat(sys.stdout.fileno()), file.stat())
+    except OSError:  # the stream is not a file
+        return False
 
 
 @contextlib.contextmanager

@@ -108,5 +108,8 @@ def _write_columns(project: Path, edges: list[str]) -> None:
         run_config = scenario.configuration(scenario.read(project))["runConfig"]
         columns = simulated_columns.infer(run_config, directories)
     except (ValueError, NoResult) as error:
-        raise Refused(f"--masks needs the model's columns beforehand, but {error}") from None
+        raise Refused(
+            f"--masks needs the model's columns beforehand, but {error}. To change training.yaml first, omit "
+            "--masks here, and pass it to `hanse simulate`"
+        ) from None
     (project / "app" / private.COLUMNS).write_text(columns, "utf-8")

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import dataclasses
 import itertools
 import json
 import re
@@ -561,13 +562,23 @@ async def test_a_form_asks_a_model(tab: async_api.Page) -> None:
         return {"months": inputs["age"] * 12, "echo": inputs["sex"]}
 
     vars(predict).update(inputs={"age": "FP64", "sex": "BYTES"}, choices={"sex": ["male", NASTY]})
+    vars(predict).update(example={"age": 63, "sex": "male"})
     model = model_server.LoadedModel("m", "1", "00", predictors.Predictor(predict, "app:load"))
     served = model_server.ModelServer(model, has_form=True)
     try:
-        await tab.goto(f"http://{await served.start('127.0.0.1', 0)}")
-        await tab.get_by_label("age").fill("1.5")
+        address = await served.start("127.0.0.1", 0)
+        await tab.goto(f"http://{address}")
+        for name in ("age", "sex"):
+            await expect(tab.get_by_label(name)).to_have_value("")
         await tab.get_by_label("sex").select_option(NASTY)
-        await tab.get_by_role("button").click()
+        await tab.get_by_label("age").press_sequentially("1,5")
+        await tab.keyboard.press("Enter")
         await expect(tab.locator("dd")).to_have_text(["18", NASTY])
+
+        await served.stop()
+        served = model_server.ModelServer(dataclasses.replace(model, version="2"), has_form=True)
+        await served.start("127.0.0.1", int(address.rpartition(":")[2]))
+        await tab.keyboard.press("Enter")
+        await expect(tab.locator("h1")).to_have_text("m version 2")
     finally:
         await served.stop()

@@ -10,6 +10,7 @@ import io
 import json
 import logging
 import random
+import re
 import sys
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -22,6 +23,8 @@ import pytest
 import hanse
 from coordinator.tracker import model_loader
 from federation.analytics.reader import batches
+from federation.analytics.training import serving
+from federation.analytics.training.schema import Schema
 from federation.models import stored_models
 from federation.serving import pyfunc, server
 from tests.fakes import table_models, template_app, terminal
@@ -135,6 +138,7 @@ def test_each_way_gives_a_row_the_prediction_of_the_evaluation(
 
 @pytest.fixture(scope="module")
 def stays(app: Any, tmp_path_factory: pytest.TempPathFactory) -> table_models.TableModel:
+    """A model without a record of its training, as 0.12.0 stored it."""
     place = tmp_path_factory.mktemp("stays")
     lines = [
         f"S{row},{DAY + dt.timedelta(row * 3)},{60 + row % 31} kg,{row % 2 + 1},{row % 3 == 0},{row % 7 // 6}"
@@ -142,7 +146,7 @@ def stays(app: Any, tmp_path_factory: pytest.TempPathFactory) -> table_models.Ta
     ]
     (place / "rows.csv").write_text("\n".join(["stay id,seen,weight,sex,smoker,died", *lines]))
     settings = {"categories": "sex", "values": "sex: 1=0, 2=1", "threshold": 0.2}
-    return table_models.store(app, place / "rows.csv", place / "run", **settings)
+    return table_models.store(app, place / "rows.csv", place / "run", Schema.without_training, **settings)
 
 
 @pytest.mark.parametrize(
@@ -192,7 +196,7 @@ def test_python_refuses_a_typo_and_a_file_has_its_warning_next_to_the_prediction
 ) -> None:
     with pytest.raises(ValueError, match="row 1: weight '7o5' is not a number"):
         mlflow_loader.Model(stays.directory).predict([{"weight": "7o5"}])
-    (tmp_path / "new.csv").write_text("weight,sex\n7o5,1\n,1\n")
+    (tmp_path / "new.csv").write_text("weight,sex,smoker,seen\n7o5,1,,\n,1,,\n")
     scored = terminal.hanse("predict", stays.directory, tmp_path / "new.csv")
     typo, missing = csv.DictReader(io.StringIO(scored.stdout))
     assert "1 of them with a warning" in scored.stderr
@@ -221,25 +225,27 @@ def test_only_the_setting_adds_the_probability_of_the_positive_class(
     assert ask(app, stays, rows[:1])[0][0].keys() == {"died", "probability"}
 
 
+class Series(np.ndarray):
+    """The part of a pandas.Series without missing values that the loader uses."""
+
+    def to_numpy(self, dtype: type | None = None, *, copy: bool = False) -> np.ndarray:
+        return np.array(self, dtype)
+
+    def isna(self) -> Series:
+        return np.zeros(len(self), bool).view(Series)
+
+    def duplicated(self) -> np.ndarray:
+        return np.array([value in list(self[:place]) for place, value in enumerate(self)])
+
+
 class Frame(dict):
-    """The part of a pandas.DataFrame without missing values that the loader uses."""
+    """The same for a pandas.DataFrame."""
 
     iloc = index = None
 
     def __init__(self, columns: dict, index: None = None) -> None:
-        super().__init__(columns)
-
-    def astype(self, _: type) -> Frame:
-        return self
-
-    def notna(self) -> None:
-        return None
-
-    def where(self, *_: object) -> Frame:
-        return self
-
-    def to_dict(self, _: str) -> dict:
-        return dict(self)
+        super().__init__({name: np.array(values).view(Series) for name, values in columns.items()})
+        self.columns = np.array(list(columns)).view(Series)
 
 
 def test_a_data_frame_keeps_spaced_columns_and_warns_of_missing_ones(
@@ -248,14 +254,131 @@ def test_a_data_frame_keeps_spaced_columns_and_warns_of_missing_ones(
     model = pyfunc.Model(stays.directory)
     with caplog.at_level(logging.WARNING):
         spaced = model.predict(Frame({" Weight": [80], "sex ": [2], "remark": ["x"]}))
-    assert spaced["probability"] == model.predict({"weight": [80], "sex": [2]})["probability"]
+    assert spaced["probability"][0] == model.predict({"weight": [80], "sex": [2]})["probability"]
     assert caplog.messages == ["the data frame has no column for these inputs: smoker, seen"]
 
 
 def test_an_edge_skips_the_columns_of_its_own_tables(app: Any, stays: Any, tmp_path: Path) -> None:
-    model = table_models.store(app, stays.directory.with_name("rows.csv"), tmp_path / "run")
+    model = table_models.store(
+        app, stays.directory.with_name("rows.csv"), tmp_path / "run", Schema.without_training
+    )
     card = json.loads((model.directory / "card.json").read_text())
     (model.directory / "card.json").write_text(json.dumps(card | {"data_use": {}, "table_columns": ["bed"]}))
     known, unknown = ask(app, model, [{"Bed": 4, "weight": 70}], [{"stay id": "S1", "weight": 70}])
     assert "died" in known[0]
     assert "has no input stay id" in unknown["error"]
+
+
+# ---- a model with a record of its training ----
+
+PLANT = {"load": 40, "heat": 20.5, "share": "12%", "mode": "run", "grade": 0.1, "seen": "2023-02-01"}
+
+
+def store_plant(app: Any, place: Path, change: Callable[[Schema], Schema] | None = None) -> Any:
+    """Only `heat` has missing values, as the code -99.9, and only `share` has a sign."""
+    lines = [
+        f"{row % 53},{-99.9 if row % 9 == 0 else 15 + row % 11},{row % 37}%,{('run', 'idle')[row % 2]},"
+        f"{(0.1, 0.7)[row % 3 == 0]},{DAY + dt.timedelta(row)},{row * 7 % 61}.5"
+        for row in range(100)
+    ]
+    (place / "rows.csv").write_text("\n".join([",".join([*PLANT, "wear"]), *lines]))
+    settings = {"gaps": "heat: -99.9", "categories": "grade"}
+    return table_models.store(app, place / "rows.csv", place / "run", change, **settings)
+
+
+@pytest.fixture(scope="module")
+def plant(app: Any, tmp_path_factory: pytest.TempPathFactory) -> table_models.TableModel:
+    return store_plant(app, tmp_path_factory.mktemp("plant"))
+
+
+def score(model: table_models.TableModel, place: Path, *rows: dict) -> tuple[int, list[dict[str, str]]]:
+    with (place / "new.csv").open("w", newline="") as file:
+        csv.writer(file).writerows([rows[0], *(row.values() for row in rows)])
+    scored = terminal.hanse("predict", model.directory, place / "new.csv")
+    return scored.exit_code, list(csv.DictReader(io.StringIO(scored.stdout)))
+
+
+@pytest.mark.promise("A prediction uses only cells of a kind that the training has seen")
+@pytest.mark.parametrize(
+    ("cells", "error"),
+    [
+        *(({"load": gap}, "load has no value, but") for gap in ("", "NA", "<2", "none", "inf")),
+        ({"mode": ""}, "mode has no value, but"),
+        ({"heat": "warm"}, "heat 'warm' is not a number"),
+        ({"mode": "R"}, "the model does not know the mode 'r'; use one of idle, run"),
+        ({"grade": 0.2}, "the model does not know the grade '0.2'"),
+        ({"load": "40%"}, "load '40%' has %, which the training's cells lacked"),
+        ({"share": "$12"}, "share '$12' has $"),
+        ({"seen": 44958}, "seen is a number"),
+    ],
+)
+def test_a_cell_that_the_training_has_not_seen_is_its_rows_error_in_each_way(
+    app: Any, plant: Any, tmp_path: Path, cells: dict, error: str
+) -> None:
+    rows = [PLANT, PLANT | cells]
+    assert ask(app, plant, rows)[0]["error"].startswith(f"row 2: {error}")
+    with pytest.raises(ValueError, match=re.escape(f"row 2: {error}")):
+        pyfunc.Model(plant.directory).predict(rows)
+    exit_code, (good, bad) = score(plant, tmp_path, *rows)
+    assert (exit_code, bool(good["wear"]), good["error"], bad["wear"]) == (1, True, "", "")
+    assert bad["error"].startswith(error)
+
+
+def test_an_omitted_input_is_a_missing_value(app: Any, plant: Any) -> None:
+    without_heat, without_load = (
+        {key: PLANT[key] for key in PLANT.keys() - {name}} for name in ("heat", "load")
+    )
+    omitted, coded, refused = ask(app, plant, [without_heat], [PLANT | {"heat": -99.9}], without_load)
+    assert omitted == coded == [{"wear": omitted[0]["wear"]}]
+    assert refused["error"].startswith("the model needs the input load")
+
+
+def test_without_summaries_gaps_and_unknown_categories_get_warnings(app: Any, tmp_path: Path) -> None:
+    model = store_plant(app, tmp_path, lambda schema: schema.model_copy(update={"seen": None}))
+    exit_code, rows = score(model, tmp_path, PLANT | {"load": ""}, PLANT | {"mode": "R"})
+    assert (exit_code, [row["warning"][:17] for row in rows]) == (
+        0,
+        ["load has no value", "the model does no"],
+    )
+    assert "load has no value" in ask(app, model, {"heat": 20})[0]["parameters"]["warning"]
+
+
+def test_a_file_needs_each_column_once_and_whole_lines(plant: Any, tmp_path: Path) -> None:
+    header, line = ",".join(PLANT), ",".join(map(str, PLANT.values()))
+    for text, exit_code, cause in (
+        (f"{header.replace('heat', 'heat c')}\n{line}\n", 2, "no column for the model's inputs heat"),
+        (f"{header},Heat\n{line},3\n", 2, "has two columns heat"),
+        (f"{header},note\n{line},a\n{line},b\n{line}\n", 1, "row 3: 6 values for 7 columns"),
+    ):
+        (tmp_path / "new.csv").write_text(text)
+        scored = terminal.hanse("predict", plant.directory, tmp_path / "new.csv")
+        assert (scored.exit_code, cause in " ".join(scored.stderr.split())) == (exit_code, True), (
+            scored.output
+        )
+
+
+def test_a_data_frame_needs_each_column(plant: Any) -> None:
+    frame = Frame({name.replace("heat", "heat c"): [value] for name, value in PLANT.items()})
+    with pytest.raises(ValueError, match="the data frame has no column heat"):
+        pyfunc.Model(plant.directory).predict(frame)
+
+
+@pytest.mark.parametrize("shape", [[2], [2, 1]])
+@pytest.mark.parametrize("data_type", ["FP16", "FP32", "FP64"])
+def test_tensors_of_any_precision_meet_gaps_and_categories(
+    app: Any, plant: Any, data_type: str, shape: list[int]
+) -> None:
+    rows = [PLANT | {"heat": -99.9}, PLANT | {"grade": 0.7}]
+    tensors = [
+        {"name": name, "shape": shape, "data": [row[name] for row in rows]}
+        | {"datatype": "BYTES" if isinstance(value, str) else data_type}
+        for name, value in PLANT.items()
+    ]
+    as_rows, as_tensors = ask(app, plant, rows, {"inputs": tensors})
+    assert as_tensors["outputs"][0]["data"] == [row["wear"] for row in as_rows]
+
+
+def test_many_rows_get_the_same_answers_in_parts(plant: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    rows = list(csv.DictReader(plant.directory.with_name("rows.csv").read_text().splitlines()))
+    monkeypatch.setattr(serving, "_FEATURES_AT_ONCE", 70)
+    np.testing.assert_allclose(pyfunc.Model(plant.directory).predict(rows)["wear"], plant.evaluated)

@@ -14,6 +14,7 @@ import pytest
 import hanse
 from tests.fakes import handouts, studies
 from tests.process.templates import study_sites
+from tests.process.templates.study_results import without_ids
 from tests.process.templates.study_sites import (
     SITES,
     changed,
@@ -30,7 +31,7 @@ pytestmark = [pytest.mark.conformance, pytest.mark.process]
 
 
 def test_columns_of_any_size_give_the_least_squares_of_the_pooled_rows(study) -> None:
-    table = patients()
+    table = without_ids(patients())
     result = study(
         tables(table), formula="days ~ income + dose + C(arm, ref='PLACEBO') + site", family="gaussian"
     )
@@ -245,7 +246,10 @@ def test_each_step_after_a_site_with_three_events_works(study) -> None:
         without["coefficients.csv"]
         == study({name: sites[name] for name in SITES[:2]}, **config)["coefficients.csv"]
     )
-    assert "of 240 rows at 2 sites, without sion. " in json.loads(without["data-use.json"])["summary"]
+    assert (
+        "of 240 rows from 120 persons at 2 sites, without sion. "
+        in json.loads(without["data-use.json"])["summary"]
+    )
     assert "name some of the sites" in study(sites, **config, **{"leave-out": "Sitten"})["error"]
 
 
@@ -362,7 +366,7 @@ def test_files_and_sites_that_add_nothing_are_named(study) -> None:
     without_last = "\n".join(line.rpartition(",")[0] for line in sites["bern"].splitlines())
     sites["bern"] = {"a.csv": sites["bern"], "b.csv": without_last, "c.csv": "ward,beds\nnorth,20\nsouth,30"}
     use = json.loads(study(sites, formula="days ~ age", family="gaussian")["data-use.json"])
-    assert "of 360 rows at 2 sites, without sion." in use["summary"]
+    assert "of 360 rows from 120 persons at 2 sites, without sion." in use["summary"]
     assert "leaves out 1 file without the outcome" in " ".join(use["warnings"])
     assert "At 1 of the sites, each row has a missing value" in " ".join(use["warnings"])
 

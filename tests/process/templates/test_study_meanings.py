@@ -477,3 +477,31 @@ def test_value_labels_hold_at_each_site_and_keep_their_order(study, written: tup
     assert list(rows_of(result["effects.csv"]))[1:] == ["pain: none", "pain: mild", "pain: severe"]
     described = rows_of(result["table-1.csv"])
     assert [described[name][0].split()[0] for name in ("bad: yes", "worst: yes")] == ["118", "58"]
+
+
+@pytest.mark.promise("A study's standard errors allow for the persons that its sites recognize")
+def test_the_visits_of_a_recognized_person_are_a_cluster(study) -> None:
+    draw = np.random.default_rng(0)
+    patient = np.arange(720) // 24 * 3 + np.arange(720) % 3  # eight rows of each, at one site
+    treated, outcome = patient // 3 % 2, draw.normal(size=90)[patient] + draw.normal(0, 0.2, 720)
+    sites = study_sites.tables({"patient_id": patient, "treated": treated, "pain": outcome})
+
+    result = study(sites, formula="pain ~ treated", family="gaussian")
+
+    matrix = np.column_stack([np.ones(720), treated])
+    bread = np.linalg.inv(matrix.T @ matrix)
+    scores = matrix * (outcome - matrix @ bread @ matrix.T @ outcome)[:, None]
+    by_patient = np.array([scores[patient == number].sum(axis=0) for number in range(90)])
+    variances = np.diag(bread @ by_patient.T @ by_patient @ bread) * 90 / 89 * 719 / 718
+    assert study_sites.numbers(result, 1) == pytest.approx(np.sqrt(variances), rel=1e-5)
+    assert "with the rows of each patient_id as a cluster" in json.dumps(result)
+
+
+@pytest.mark.parametrize("node_config", [{}, {"withholds": "query"}], ids=["summaries", "no summaries"])
+def test_a_gap_code_stops_a_study_until_gaps_or_numbers_has_it(study, node_config: dict) -> None:
+    sites = study_sites.changed(age=lambda table, row: np.where(row % 10 == 0, -200, table["age"]))
+    config = {"formula": "days ~ age", "family": "gaussian"}
+    refusal = study(sites, node_config, **config)["error"]
+    assert 'set `gaps: "age: -200"` in training.yaml, or `numbers: "age"`' in refusal
+    for line in ({"gaps": "age: -200"}, {"numbers": "age"}):
+        assert "coefficients.csv" in study(sites, node_config, **config | line)

@@ -148,7 +148,7 @@ def test_a_faulty_or_revealing_plan_gets_a_sentence(study, config: dict, sentenc
     ("column", "config", "warning"),
     [
         (lambda t, n: t["age"], {}, None),
-        (lambda t, n: t["age"], {"person": ""}, "Set `person: id`"),
+        (lambda t, n: t["age"], {"person": ""}, None),
         (lambda t, n: t["age"], {"include": "arm != 'plazebo'"}, "arm is plazebo for nobody"),
         (lambda t, n: t["age"], {"include": "arm %in% c('drug', 'plazebo')"}, "arm is plazebo for nobody"),
         (lambda t, n: t["age"], {"derive": "old = age > 60", "include": "1 != old"}, None),
@@ -186,11 +186,6 @@ def test_a_faulty_or_revealing_plan_gets_a_sentence(study, config: dict, sentenc
             {"formula": "Surv(x, died) ~ age", "family": "cox"},
             "missing value in x differ from the analysed ones",
         ),
-        (
-            lambda t, n: t["days"].round(),
-            {"formula": "x ~ arm", "family": "poisson", "person": ""},
-            "(overdispersion)",
-        ),
         (lambda t, n: np.array(["nil", "mild", "severe"])[n // 6 % 3], {}, "x has a word such as nil"),
         (lambda t, n: np.array(["nil", "mild", "severe"])[n // 6 % 3], {"values": "x: nil=none"}, None),
         (
@@ -208,6 +203,12 @@ def test_what_may_be_wrong_gets_a_warning(study, column, config: dict, warning: 
         text for text in json.loads(result["data-use.json"])["warnings"] if not text.startswith("Table 1")
     ]
     assert warning in " ".join(others) if warning else not others
+
+
+def test_overdispersed_counts_of_single_rows_get_a_warning(study) -> None:
+    table = without_ids(patients())
+    result = study(tables(table | {"x": table["days"].round()}), formula="x ~ arm", family="poisson")
+    assert "(overdispersion)" in warnings_of(result)
 
 
 def test_robust_errors_are_those_of_the_sandwich(study) -> None:

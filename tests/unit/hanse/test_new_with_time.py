@@ -39,10 +39,35 @@ def test_the_time_is_neither_the_label_nor_an_id_and_implies_no_person(tmp_path:
     assert recipes.load(tmp_path / "project").divide(tmp_path / "project", Reporter()).time == "taken"
 
 
-@pytest.mark.parametrize("app", [None, OWN_APP])
-def test_the_option_is_suggested_and_never_guessed(tmp_path: Path, app: Path | None) -> None:
-    notes, config, _ = create(write(tmp_path), app, label="load")
+def test_a_template_gets_the_one_column_of_dates_as_its_time(tmp_path: Path) -> None:
+    notes, config, _ = create(write(tmp_path), label="load")
+    assert config["time"] == "taken" and "remove that line from training.yaml" in notes
+    assert recipes.load(tmp_path / "project").time == "taken"
+
+
+@pytest.mark.parametrize(
+    ("app", "stamps"),
+    [
+        (OWN_APP, STAMPS),
+        (None, ["", *STAMPS]),
+        (None, [STAMPS[0]] * 120),
+        (None, [STAMPS[0]] * 30 + [STAMPS[1]] * 90),
+    ],
+    ids=["own app", "missing time", "no later rows", "few earlier rows"],
+)
+def test_otherwise_the_option_is_only_suggested(tmp_path: Path, app: Path | None, stamps: list[str]) -> None:
+    notes, config, _ = create(write(tmp_path, stamps), app, label="load")
     assert "add --time taken" in notes and not config.get("time")
+
+
+@pytest.mark.parametrize(("other", "time"), [("left", None), ("Date of birth", "taken"), ("DOB", "taken")])
+def test_a_second_date_leaves_the_choice_to_the_user_unless_it_is_a_birthday(
+    tmp_path: Path, other: str, time: str | None
+) -> None:
+    header, *rows = write(tmp_path).read_text().splitlines()
+    lines = [f"{other},{header}", *(f"{1900 + number}-01-30,{row}" for number, row in enumerate(rows))]
+    (tmp_path / "t.csv").write_text("\n".join(lines))
+    assert create(tmp_path / "t.csv", label="load")[1].get("time") == time
 
 
 def test_a_table_without_times_gets_no_suggestion(tmp_path: Path) -> None:

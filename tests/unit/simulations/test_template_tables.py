@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import datetime as dt
 import json
+import re
 from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
@@ -21,6 +22,7 @@ from federation.analytics.training import (
     summaries,
     usage,
 )
+from federation.apps.errors import NoResult
 from federation.models import app_metrics, data_use
 from tests.fakes import saved_tables, template_app
 
@@ -83,12 +85,12 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
         "empty": [""],
         "town": ["Kiel"],
     }
-    write(tmp_path / "north/a.csv", {**columns, "extra": range(15), "height": ["1,5 m", "1,250 m", "2 m"]})
-    write(tmp_path / "south/a.csv", {**columns, "height": [f"{150 + row} cm" for row in range(30)]})
+    write(tmp_path / "north/a.csv", {**columns, "extra": range(15)})
+    write(tmp_path / "south/a.csv", columns)
 
     study = Study(tmp_path, ignore="town")
 
-    assert {name: study.about(name) for name in (*columns, "extra", "height")} == {
+    assert {name: study.about(name) for name in (*columns, "extra")} == {
         "mass": (True, "numbers in g"),
         "dose": (True, "categories"),
         "seen": (True, "dates; dates are read with the day first"),
@@ -101,7 +103,6 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
         "empty": (False, "no edge has values of enough persons in it"),
         "town": (False, "listed in ignore"),
         "extra": (True, "numbers; missing or nearly empty at south"),
-        "height": (False, "it is in m at north and in cm at south; convert it to one unit"),
     }
     assert study.schema.numbers["mass"][0] == 3145
     assert dt.date(1970, 1, 1) + dt.timedelta(study.schema.dates["seen"][0]) == dt.date(2024, 3, 15)
@@ -247,14 +248,8 @@ def write_edges(root: Path, usual: Mapping[str, Any], odd: Mapping[str, Any]) ->
 @pytest.mark.parametrize(
     ("odd", "warning"),
     [
-        (
-            {"glucose": [-999] * 9 + glucose(1)[9:]},
-            "glucose often has -999 at west, far from its other values",
-        ),
-        ({"glucose": glucose(1, 18)}, "at west, and 6.1"),
-        ({"glucose": glucose(1, 0.01)}, "at west, and 6.1"),
+        ({"glucose": [value + 20 for value in glucose(1)]}, "at west, and 6.1"),
         ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are not numbers at west"),
-        ({"cost": [f"{value}¥" for value in glucose(1)]}, "cost is in $ at north, south and in ¥ at west"),
         ({"sex": "mw"}, "sex has f, m at north, south and m, w at west"),
         ({"sex": "fmd"}, None),
         ({"y": ["sick", "well"]}, "y has ill, well at north, south and sick, well at west"),
@@ -270,13 +265,80 @@ def test_an_edge_that_disagrees_is_named(tmp_path: Path, odd: dict, warning: str
     assert [warning in text for text in warnings] == [True] if warning else not warnings
 
 
+def follow_advice(root: Path, cause: str, key: str, **config: str) -> Study:
+    """Expect a refusal, and return the study with the line for this setting that the refusal gives."""
+    with pytest.raises(NoResult, match=re.escape(cause)) as refusal:
+        Study(root, **config)
+    (value,) = re.findall(rf"`{key}: (.*?)`[ ,]", str(refusal.value))
+    return Study(root, **config | {key: json.loads(value)})
+
+
+@pytest.mark.promise("A table template refuses a code or a unit that it would misread, and gives the remedy")
+@pytest.mark.parametrize(
+    ("odd", "cause", "key"),
+    [
+        ({"glucose": [-999] * 9 + glucose(1)[9:]}, "-999 in glucose may stand for a missing value", "gaps"),
+        ({"glucose": [-999] * 9 + glucose(1)[9:]}, "-999 in glucose", "numbers"),
+        ({"y": [-77] * 9 + glucose(3)[9:]}, "-77 in y", "gaps"),
+        ({"y": [-77] * 9 + glucose(3)[9:]}, "-77 in y", "numbers"),
+        ({"glucose": glucose(1, 18)}, "glucose seems to be in different units", "numbers"),
+        ({"glucose": glucose(1, 0.01)}, "glucose seems to be in different units", "numbers"),
+        ({"y": glucose(3, 100)}, "y seems to be in different units", "numbers"),
+        ({"cost": [f"{value}¥" for value in glucose(1)]}, "in $ at north, south and in ¥ at west", "ignore"),
+    ],
+)
+def test_a_misreading_stops_the_training_until_its_line_is_added(
+    tmp_path: Path, odd: dict, cause: str, key: str
+) -> None:
+    usual = {"glucose": glucose(0), "cost": [f"${value}" for value in glucose(2)], "y": glucose(3)}
+    write_edges(tmp_path, usual, odd)
+    study = follow_advice(tmp_path, cause, key)
+    assert ("cost" in study.schema.inputs) == (key != "ignore")
+    if key == "gaps":
+        assert [study.schema.numbers["glucose"][0], study.schema.target[0]] == pytest.approx([6, 6], abs=0.3)
+
+
+def test_the_advised_line_keeps_the_earlier_gaps_and_covers_all_columns(tmp_path: Path) -> None:
+    columns = {name: [-200] * 9 + glucose(1)[9:] for name in ("no", "no2", "co", "t:max")}
+    write_edges(tmp_path, {**columns, "a:b": [777] * 9 + glucose(2)[9:]}, {})
+    study = follow_advice(tmp_path, "777 in a:b", "gaps", gaps="age: 3")
+    assert [study.tables["west"][name].is_gap.sum() for name in ("age", "a:b", *columns)] == [4] + [9] * 5
+
+
+def test_a_code_among_the_classes_is_refused(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"y": [0, 1, 0, 1, -99]}, rows=100)
+    assert follow_advice(tmp_path, "-99 in y", "gaps").schema.classes == ["0", "1"]
+    assert Study(tmp_path, classes="0, 1, -99").schema.classes == ["-99", "0", "1"]
+
+
+def test_a_flag_that_is_rare_at_one_edge_has_no_other_unit(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"smokes": [0, 1]}, rows=3000)
+    write(tmp_path / "south/a.csv", {"smokes": [0] * 499 + [1]}, rows=3000)
+    assert "smokes" in Study(tmp_path).schema.numbers
+
+
+def test_clock_times_and_diagnoses_are_no_ids(tmp_path: Path) -> None:
+    draw = np.random.default_rng(0)
+    heights = draw.integers(150, 200, 24)
+    codes = draw.integers(24, size=(4, 600))
+    columns = {
+        "began": [f"{hour}:30" for hour in codes[0]],
+        "icd": [f"J{code}" for code in codes[1]],
+        "ticket_no": [f"T{code}" for code in codes[2]],
+        "who": [f"P{code}" for code in codes[3]],
+        "height": heights[codes[3]],
+    }
+    write(tmp_path / "north/a.csv", columns, rows=600)
+    assert list(Study(tmp_path).schema.texts) == ["began", "icd"]
+
+
 def test_rows_of_units_are_compared(tmp_path: Path) -> None:
     for edge, unit in (("north", "mmol/l"), ("south", "mg/dl")):
         rows = "".join(f"{row % 9},{value},{row % 2}\n" for row, value in enumerate(glucose(0)))
         (tmp_path / edge).mkdir()
         (tmp_path / edge / "a.csv").write_text(f"age,glucose,y\nyears,{unit},\n{rows}")
-    reason = "it is in mmol/l at north and in mg/dl at south; convert it to one unit"
-    assert Study(tmp_path).about("glucose") == (False, reason)
+    cause = "glucose is in mmol/l at north and in mg/dl at south; convert it to one unit"
+    assert follow_advice(tmp_path, cause, "ignore").schema.inputs == ["age"]
 
 
 def test_a_label_in_two_spellings_stops_the_training_until_it_is_mapped(tmp_path: Path) -> None:
@@ -291,7 +353,7 @@ def test_a_label_in_two_spellings_stops_the_training_until_it_is_mapped(tmp_path
     assert (study.schema.classes, study.use.warnings) == (["no", "yes"], ())
     assert study.schema.targets(study.tables["west"])[:2].tolist() == [1, 0]
     assert study.schema.numbers["glucose"][0] == pytest.approx(6, abs=0.3)
-    assert Study(tmp_path, classes="1, 2, no, yes").schema.classes == ["1", "2", "no", "yes"]
+    assert Study(tmp_path, classes="1, 2, no, yes", gaps="-999").schema.classes == ["1", "2", "no", "yes"]
 
 
 def test_a_value_is_mapped_once(tmp_path: Path) -> None:
@@ -317,14 +379,19 @@ def test_ids_and_row_numbers_are_no_predictors_unless_the_user_asks(tmp_path: Pa
 
     assert guessed.schema.inputs == ["age", "income", "ward"]
     assert "looks like an id or a row number" in guessed.about("nr")[1]
-    assert [text.partition(".")[0] for text in guessed.use.warnings] == [
-        f"{name} looks like an id that repeats" for name in ("card", "patient_id")
-    ]
+    assert guessed.about("patient_id") == (False, "it names the person, whose rows stay on one side")
     assert (asked.schema.inputs, asked.use.warnings) == (["age", "income", "nr", "card", "ward"], ())
     assert asked.schema.texts["ward"] == ["11", "3", "7"]
     ignoring = Study(tmp_path, ignore="card, nr, patient_id")
-    assert ignoring.use.warnings == guessed.use.warnings
+    assert ignoring.use.warnings == guessed.use.warnings == ()
     assert "K-1" not in ignoring.sent
+
+
+@pytest.mark.parametrize("ignore", ["", "card"])
+def test_an_id_that_repeats_and_may_be_no_person_gets_a_warning(tmp_path: Path, ignore: str) -> None:
+    write(tmp_path / "north/a.csv", {"card": [f"K-{number}" for number in range(24)]}, rows=120)
+    (warning,) = Study(tmp_path, ignore=ignore).use.warnings
+    assert warning.startswith("card looks like an id that repeats")
 
 
 @pytest.mark.parametrize(

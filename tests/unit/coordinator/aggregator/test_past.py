@@ -5,7 +5,8 @@ from pathlib import Path
 import pytest
 
 from coordinator.aggregator import config, past, progress_collector
-from coordinator.aggregator.journal import database, entries
+from coordinator.aggregator.journal import database, entries, reader, schema
+from federation.system.version import VERSION
 from tests.fakes import specs
 
 
@@ -39,3 +40,5 @@ def test_the_default_depends_on_where_the_run_began(tmp_path: Path, is_of_0_12, 
         recovered.journal.commit()
         recovered.journal.close()
         assert bool(recovered.fatal_losses) == stops
+        facts = reader.read(settings.journal_path).facts
+        assert facts[schema.FIRST_VERSION] == ("0.12.0" if is_of_0_12 else VERSION)

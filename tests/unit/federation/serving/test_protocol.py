@@ -134,7 +134,7 @@ def test_inputs_take_the_types_of_the_model() -> None:
     for tensors, why in (
         ({"ages": np.zeros(1)}, "the model has no input ages; it has age"),
         ({}, "the model needs the input age"),
-        ({"age": np.zeros((1, 1))}, "input age has the shape [1, 1], want [-1]"),
+        ({"age": np.zeros((1, 2))}, "input age has the shape [1, 2], want [-1]"),
         ({"age": np.array([b"old"], object)}, "input age has the datatype BYTES, want FP64"),
     ):
         with pytest.raises(protocol.InvalidRequest, match=re.escape(why)):
@@ -185,3 +185,41 @@ def test_an_empty_cell_is_a_missing_number_only_if_the_input_is_optional() -> No
     np.testing.assert_equal(protocol.read(body, None, inputs, frozenset({"age"})).inputs["age"], [63, np.nan])
     with pytest.raises(protocol.InvalidRequest, match="input age"):
         protocol.read(body, None, inputs)
+
+
+def test_a_column_may_have_the_shape_n_by_1() -> None:
+    assert protocol.fit({"age": np.array([[63], [41]])}, [AGE])["age"].tolist() == [63, 41]
+
+
+@pytest.mark.parametrize(
+    ("typed", "data_type", "want"),
+    [
+        ("6,5", "FP64", 6.5),
+        (" 1.250 ", "FP64", 1.25),
+        ("63", "INT32", 63),
+        (f"{2**60 + 1}", "INT64", 2**60 + 1),
+    ],
+)
+def test_a_typed_number_is_read(typed: str, data_type: str, want: float) -> None:
+    request = protocol.read(json.dumps({"age": typed}).encode(), None, [protocol.Tensor("age", data_type)])
+    assert request.inputs["age"].tolist() == [want]
+
+
+@pytest.mark.parametrize("typed", ["1,250", "5%", "6;5"])
+def test_a_typed_text_without_one_meaning_is_refused(typed: str) -> None:
+    with pytest.raises(protocol.InvalidRequest, match=f"input age: '{typed}'"):
+        protocol.read(json.dumps({"age": typed}).encode(), None, [AGE])
+
+
+@pytest.mark.parametrize("form", ["rows", "values", "tensors"])
+def test_each_form_of_request_has_a_limit_of_rows_times_inputs(form: str) -> None:
+    inputs = [protocol.Tensor(f"x{number}", "FP64") for number in range(1024)]
+
+    def read(rows: int) -> protocol.Request:
+        tensor = {"name": "x0", "datatype": "FP64", "shape": [rows], "data": [1] * rows}
+        body = {"rows": [{"x0": 1}] * rows, "values": {"x0": [1] * rows}, "tensors": {"inputs": [tensor]}}
+        return protocol.read(json.dumps(body[form]).encode(), None, inputs, frozenset(x.name for x in inputs))
+
+    assert len(read(1024).inputs["x0"]) == 1024
+    with pytest.raises(protocol.InvalidRequest, match="at most 1024 rows in a request"):
+        read(1025)

@@ -171,23 +171,32 @@ def test_a_persons_rows_stay_at_one_edge_and_the_training_names_the_column(optio
     assert scenario.read(study).training.spec.app.run_config["person"] == "patient"
 
 
-def test_an_id_that_repeats_gets_a_remark(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_id_that_repeats_becomes_the_person(capsys: pytest.CaptureFixture[str]) -> None:
     Path("visits.csv").write_text(
         "id,pulse,ill\n" + "".join(f"{n % 30},{n % 7},{n % 2}\n" for n in range(90))
     )
-    hanse.new("study", partition="visits.csv")
-    assert "set `person: id` in training.yaml" in capsys.readouterr().err
+    study = hanse.new("study", partition="visits.csv")
+    assert "person is set to id" in capsys.readouterr().err
+    assert scenario.read(study).training.spec.app.run_config["person"] == "id"
+
+
+def test_the_sites_of_a_study_get_whole_persons() -> None:
+    rows = "".join(f"{n % 30},{n % 7},{n % 2}\n" for n in range(90))
+    Path("visits.csv").write_text(f"patient_id,pulse,ill\n{rows}")
+    study = hanse.new("study", partition="visits.csv", formula="pulse ~ ill", family="gaussian")
+    patients = [{row.partition(",")[0] for row in rows} for rows in parts(study).values()]
+    assert (len(patients), sum(map(len, patients))) == (3, 30)
 
 
 @pytest.mark.parametrize("name", ["pat_nr", "patientennummer", "usubjid"])
-def test_a_patients_number_is_proposed_as_the_person_and_not_their_street(capsys, name: str) -> None:
+def test_a_patients_number_is_the_person_and_not_their_street(capsys, name: str) -> None:
     rows = (f"Ringweg {n % 28},{7000 + n % 30},{n % 7},{n % 2}\n" for n in range(180))
     Path("visits.csv").write_text(f"street,{name},pulse,ill\n" + "".join(rows))
     study = hanse.new("study", partition="visits.csv")
     notes = capsys.readouterr().err
-    assert re.findall(r"`person: (\w+)`", notes) == [name]
+    assert re.findall(r"person is set to (\w+)", notes) == [name]
     assert "column street is left out: it seems to have addresses" in notes
-    assert scenario.read(study).training.spec.app.run_config["ignore"] == name
+    assert scenario.read(study).training.spec.app.run_config["person"] == name
 
 
 @pytest.mark.parametrize("slip", ["north.", "\uff4e\uff4f\uff52\uff54\uff48", "nroth"])

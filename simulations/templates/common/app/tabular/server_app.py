@@ -59,6 +59,7 @@ class Strategy(FedAvg):
         if arrays[records.SCHEMA].numpy().size:
             self.weights, self.schema = records.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")
+            self.schema = self.answers.continue_from(self.schema)
         if options.are_on(self.config) or getattr(self.schema, "threshold", None):
             self.schema = options.import_validation().apply_threshold(self.schema, self.settings)
         if self.config["first-model-is-reference"]:
@@ -251,7 +252,7 @@ def _list_nodes(replies: Iterable[Message]) -> list[int]:
 def main(grid: Grid, context: Context) -> None:
     answers = survey.ask(grid, options.read(context.run_config), COLUMNS)
     if answers.summaries:
-        Path("found-columns.json").write_text(answers.agreement.schema.to_json())
+        Path("found-columns.json").write_text(answers.agreement.schema.without_training().to_json())
     test_set = str(context.node_config.get("data", ""))  # spec.server.data
     strategy = Strategy(answers, context.run_config, test_set)
     # Empty arrays match those of spec.model.from, whatever their shapes.

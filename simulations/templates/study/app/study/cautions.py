@@ -7,7 +7,7 @@ import numpy as np
 
 from federation.api import sentences
 from federation.apps.errors import NoResult
-from federation.tables import exact_sums, plans
+from federation.tables import disagreements, exact_sums, plans
 from federation.tables.disclosure import limits, outputs
 from federation.tables.settings import Settings
 
@@ -39,6 +39,16 @@ def check_rows(plan: plans.Plan, kinds: Sums, sites: Sites) -> None:
     _, applies, _ = kinds["flow"].T
     last = plan.criteria[np.flatnonzero(applies)[-1]]
     raise NoResult(f"no row is left after the criterion {last.label}; correct include")
+
+
+def check_gap_codes(plan: plans.Plan, kinds: Sums, settings: Settings) -> None:
+    """Raise NoResult if a site has found a code for a missing value in its own rows."""
+    if not kinds["gap-code"].any():
+        return
+    entries = map(str.split, exact_sums.texts_in(kinds["gap-code"])[0])
+    if codes := {plan.columns[int(place)]: float(code) for place, code in entries}:
+        raise NoResult(disagreements.describe_codes(codes, settings))
+    raise NoResult("the sites have different codes for missing values, such as -999; list them in gaps")
 
 
 def check_rare_flags(coefficients: Sequence[designs.Coefficient], moments: Sums) -> None:
@@ -88,7 +98,7 @@ def list_warnings(findings: Findings, settings: Settings, uncompared: Sequence[s
     """Yield all warnings. uncompared: the sites that have sent no summary."""
     yield from _about_sites(findings)
     yield from _about_left_out(findings)
-    yield from _about_visits(findings, settings)
+    yield from _about_visits(findings)
     yield from _about_codes(findings, settings)
     for fitted in findings.models:
         yield from _about_model(findings, fitted)
@@ -131,15 +141,8 @@ def _about_left_out(findings: Findings) -> Iterator[str]:
         )
 
 
-def _about_visits(findings: Findings, settings: Settings) -> Iterator[str]:
+def _about_visits(findings: Findings) -> Iterator[str]:
     if not findings.kinds["has-visits"]:
-        return
-    if not settings.person:
-        names = " or ".join(exact_sums.texts_in(findings.kinds["person"])[0]) or "COLUMN"
-        yield (
-            "A person has several rows, and each counts as a patient, so the intervals are too narrow. Set "
-            f"`person: {names}`, or choose one row of each with include."
-        )
         return
     counting = "Table 1 counts"
     if findings.plan.main.time:

@@ -79,7 +79,7 @@ def _open_site(context: Context, question: steps.Question) -> Site | None:
     if name in settings.split_list(str(config["leave-out"])):
         return None
     site_settings = settings.Settings.of(config, context.node_config)
-    is_robust = bool(config["robust"] or config["person"])
+    is_robust = bool(config["robust"] or config["person"] or question.get("has-visits"))
     return _build_site(str(context.node_config["data"]), site_settings, plans.parse(config), name, is_robust)
 
 

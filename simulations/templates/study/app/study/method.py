@@ -9,6 +9,7 @@ import scipy
 
 from federation.api import sentences
 from federation.system.version import VERSION
+from federation.tables import exact_sums
 from federation.tables.disclosure import outputs
 
 from . import effects, flow, wording
@@ -23,7 +24,7 @@ def summarize(findings: Findings, *, in_words: bool) -> str:
         text = f"This is the {model}, in {main.rows:,} rows"
     else:
         text = f"This is the {KINDS[main.family]} regression {findings.plan.main.text} of {main.rows:,} rows"
-    if findings.config["person"]:
+    if findings.config["person"] or sites.has_visits:
         text += f" from {main.moments['sizes'][1]:,} persons"
     text += f" at {len(sites.names) - empty_count} sites"
     empty = [name for name, metrics in sites.metrics.items() if metrics.get("hanse.rows") == 0]
@@ -126,8 +127,12 @@ def _describe_statistics(findings: Findings) -> Iterator[str]:
         )
         if len(findings.groups) > 1:
             yield "The log-rank test is stratified by site."
-    if config["person"]:
-        yield f"Standard errors are robust (sandwich), with the rows of each {config['person']} as a cluster."
+    if config["person"] or findings.sites.has_visits:
+        names = exact_sums.texts_in(findings.kinds["person"])[0]
+        person = " or ".join(names) or config["person"] or "person"
+        if config["person"] and all(map(config["person"].casefold().startswith, names)):
+            person = config["person"]  # the sites send only the beginning of a long name
+        yield f"Standard errors are robust (sandwich), with the rows of each {person} as a cluster."
     elif config["robust"]:
         yield "Standard errors are robust (sandwich)."
     else:

@@ -39,13 +39,14 @@ class Sites:
     """Sends the tasks' requests to the sites, and adds up their answers.
 
     agreed: see `Site.accept`; empty before the levels are known.
+    has_visits: a person has several rows at some site, so all sites send the sums for robust errors.
     withholding: for the curves and then each further model, the sites that have withheld it.
     """
 
     def __init__(self, grid: Grid, config: Mapping[str, Any], plan: plans.Plan) -> None:
         self._grid, self._plan = grid, plan
         self._sums = exact_sums.Sites(grid, config["num-server-rounds"])
-        self.agreed, self.rows = "", _NOT_COUNTED
+        self.agreed, self.rows, self.has_visits = "", _NOT_COUNTED, False
         self.withholding = ["" for _ in plan.models]
         self.left_out = settings.split_list(config["leave-out"])
         names = sorted(self._sums.names.values())
@@ -109,7 +110,12 @@ class Sites:
             counts |= {prefixes[key] + name: shape for name, shape in request.counts.items()}
             reals |= {prefixes[key] + name: shape for name, shape in request.reals.items()}
             steps[key] = {"step": request.step, **request.question}
-        question = {"sites": self._sums.names, "agreed": self.agreed, "steps": steps}
+        question = {
+            "sites": self._sums.names,
+            "agreed": self.agreed,
+            "has-visits": self.has_visits,
+            "steps": steps,
+        }
         total = self._sums.ask(question, counts, reals)
         if total["refusals"].any():
             federation = refusals.Federation(self.metrics, self.left_out)

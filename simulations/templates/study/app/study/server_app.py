@@ -14,6 +14,7 @@ from federation.tables.formulas import Factor, Formula
 from . import cautions, codings, descriptions, designs, fitting, levels, results, steps
 from .findings import Findings, FittedModel
 from .rounds import Request, Sites, Sums, Task
+from .site import list_level_columns
 
 _GROUP = ""
 """In a question for levels, this stands for the column that divides Table 1."""
@@ -30,8 +31,10 @@ def main(grid: Grid, context: Context) -> None:
     sites = Sites(grid, config, plan)
 
     # 1. What do the sites have?
-    uncompared = _compare_sites(sites, plan, warnings)
-    kinds = _ask_for_kinds(sites, plan, len(table_settings.replacements))
+    uncompared = _compare_sites(sites, plan, table_settings, warnings)
+    kinds = _ask_for_kinds(sites, plan, len(table_settings.replacements), checks_codes=bool(uncompared))
+    sites.has_visits = bool(kinds["has-visits"])
+    cautions.check_gap_codes(plan, kinds, table_settings)
     codings.check(sites, plan, kinds)
     cautions.check_rows(plan, kinds, sites)
 
@@ -98,10 +101,12 @@ def _order_levels(
     }
 
 
-def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[str]:
-    """Return the sites that have sent no summary. Raises: NoResult if the units differ."""
+def _compare_sites(
+    sites: Sites, plan: plans.Plan, table_settings: settings.Settings, warnings: list[str]
+) -> list[str]:
+    """Return the sites that have sent no summary. Raises: NoResult for a code, or if the units differ."""
     answers = sites.ask_each("query")
-    with_levels = {plan.group, *(factor.column for factor in plan.factors if factor.is_category)}
+    numeric = {}
     for name in plan.columns:
         parts = {
             site: summaries.COLUMN_JSON.validate_json(answer[name])
@@ -111,14 +116,17 @@ def _compare_sites(sites: Sites, plan: plans.Plan, warnings: list[str]) -> list[
         if problem := disagreements.about_units(parts):
             raise NoResult(f"{name} {problem}")
         warnings += disagreements.about_categories(name, parts)
-        if name in with_levels:  # among the levels, a word is no missing value, and a code has no scale
-            parts = {site: summaries.ColumnSummary(gap_code=part.gap_code) for site, part in parts.items()}
-        warnings += disagreements.about_numbers(name, parts)
+        if name not in list_level_columns(plan):  # among levels, a code is a level of its own
+            numeric[name] = parts
+    warnings += disagreements.check_numbers(numeric, table_settings)
     return sorted({*sites.names} - {*answers})
 
 
-def _ask_for_kinds(sites: Sites, plan: plans.Plan, replacements: int) -> Sums:
-    """Return the sums of `steps.describe_kinds`, with each of its flags by name."""
+def _ask_for_kinds(sites: Sites, plan: plans.Plan, replacements: int, *, checks_codes: bool) -> Sums:
+    """Return the sums of `steps.describe_kinds`, with each of its flags by name.
+
+    checks_codes: the sites look for codes such as -999, because the hub lacks a summary.
+    """
     shapes = {
         "texts": (len(plan.factors),),
         "gaps": (len(plan.main.factors),),
@@ -131,8 +139,9 @@ def _ask_for_kinds(sites: Sites, plan: plans.Plan, replacements: int) -> Sums:
         "files": (len(steps.UNUSED_FILES),),
         "flags": (len(steps.FLAGS),),
         "person": exact_sums.TEXT_CELLS,
+        "gap-code": exact_sums.TEXT_CELLS,
     }
-    kinds = sites.ask(Request("kinds", {}, shapes))
+    kinds = sites.ask(Request("kinds", {"checks-codes": checks_codes}, shapes))
     return kinds | dict(zip(steps.FLAGS, kinds["flags"].tolist(), strict=True))
 
 
@@ -147,7 +156,7 @@ def _fit(
 ) -> Task[FittedModel | None]:
     """Fit one model. A fault of the first model ends the study, and that of another is a warning."""
     model, is_first = plan.models[place], place == 0
-    is_robust = bool(config["robust"] or config["person"])
+    is_robust = bool(config["robust"] or config["person"] or sites.has_visits)
     coefficients = designs.list_coefficients(model.formula, model_levels)
     size, family = len(coefficients), model.formula.family
     # A sum and a sum of squares for each coefficient, the outcome and the time.

@@ -112,12 +112,30 @@ class Site:
 
     def _find_clusters(self, table: reading.Table) -> Indices | None:
         """Return each row's person for the robust errors; None for ordinary errors."""
-        if not self._is_robust:
-            return None
-        _, places = table[self.settings.person].categories()
-        # A row without a value is a person of its own. The keys of the others begin after these.
-        keys = np.where(places > 0, len(table) + places, np.arange(len(table)))
-        return np.unique(keys, return_inverse=True)[1]
+        return self.number_persons(table) if self._is_robust else None
+
+    def number_persons(self, table: reading.Table) -> Indices:
+        """Return each row's person: by the column of the settings, or the site's if that joins more rows."""
+        choices = []
+        for places in (table[self.settings.person].category_indices(), table.person_keys):
+            if places is not None:
+                # A row without a value is a person of its own. The keys of the others begin after these.
+                keys = np.where(places > 0, len(table) + places, np.arange(len(table)))
+                choices.append(np.unique(keys, return_inverse=True)[1])
+        return min(choices, key=lambda persons: persons.max(initial=0))
+
+    def find_gap_code(self) -> list[str]:
+        """Return `PLACE CODE` for the first of the plan's columns that has a code such as -999, if any."""
+        for place, name in enumerate(self.plan.columns):
+            is_checked = name not in (*self.settings.numbers, *list_level_columns(self.plan), plans.SITE)
+            if is_checked and name in self.table.columns and (code := self.check.summarize(name).gap_code):
+                return [f"{place} {code:.15g}"]
+        return []
+
+
+def list_level_columns(plan: plans.Plan) -> set[str]:
+    """Return the columns whose values are levels, even if they are numbers."""
+    return {plan.group, *(factor.column for factor in plan.factors if factor.is_category)}
 
 
 def read_table(path: str, settings: Settings, plan: plans.Plan) -> reading.Table:

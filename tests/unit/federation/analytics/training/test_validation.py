@@ -123,19 +123,25 @@ def test_people_are_ordered_by_their_first_time(tmp_path: Path) -> None:
     assert len(set(division.clusters)) == 3
 
 
-@pytest.mark.parametrize(
-    ("columns", "person", "cause"),
-    [
-        ({"day": [4] * 40}, "", "all have the same time"),
-        ({"pump": [*range(10)] * 4, "day": np.repeat(range(4), 10)}, "pump", "begin at the same time"),
-    ],
-)
-def test_without_a_later_group_the_edge_refuses(
-    tmp_path: Path, columns: dict, person: str, cause: str
-) -> None:
+def test_without_a_later_row_the_edge_refuses(tmp_path: Path) -> None:
     for step in (divide, describe):
-        with pytest.raises(Withheld, match=cause):
-            step(write(tmp_path, **columns), {"time": "day", "person": person})
+        with pytest.raises(Withheld, match="all have the same time"):
+            step(write(tmp_path, day=[4] * 40), {"time": "day"})
+
+
+@pytest.mark.parametrize("latecomers", [0, 1])
+def test_if_people_begin_together_the_latest_rows_are_held_out(tmp_path: Path, latecomers: int) -> None:
+    pumps, days = [*range(10)] * 5 + [99] * latecomers, [*np.repeat(range(5), 10), *[4] * latecomers]
+    config = {"time": "day", "person": "pump"}
+    schema = BY_ROW.with_split(validation.read_settings(config, {}))
+    division = divide(write(tmp_path, pump=pumps, day=days), config, schema=schema)
+    assert rows_of(division.held_out) == list(range(40, 50 + latecomers))
+
+
+def test_a_model_without_a_recorded_split_still_refuses_people_who_begin_together(tmp_path: Path) -> None:
+    write(tmp_path, pump=[*range(10)] * 4, day=np.repeat(range(4), 10))
+    with pytest.raises(Withheld, match="begin at the same time"):
+        divide(tmp_path, {"time": "day", "person": "pump"})
 
 
 @pytest.mark.promise("The owner's limits hold on both sides of a split by time")

@@ -15,6 +15,10 @@ import numpy as np
 import pytest
 
 from federation.analytics.reader import batches
+from federation.models.stored_models import open_model
+from federation.serving import server
+from hanse.results import scored_files
+from hanse.session.reporter import Reporter
 from tests.fakes import saved_tables, stored_models, terminal
 from tests.process import federations
 
@@ -163,3 +167,24 @@ def test_a_signal_leaves_no_rows_behind(name: str) -> None:
     ended = subprocess.run([sys.executable, "-m", "hanse.cli.main", *command], capture_output=True)
     assert ended.returncode == (-9 if name == "SIGKILL" else 130), ended.stderr
     assert {file.name: file.read_text() for file in Path("results").iterdir()} == {"scored.csv": "earlier"}
+
+
+def test_a_stream_that_takes_a_few_bytes_at_a_time_gets_all_rows() -> None:
+    class Slow(io.BytesIO):
+        def write(self, data: memoryview) -> int:
+            return super().write(data[:7])
+
+    Path("rows.csv").write_text("name,unit price,count\n" + "a,1.5,2\n" * 5)
+    model, stream = server.load(open_model(Path("run")), Path("app")), Slow()
+    scored_files.write(model.predictor, Path("rows.csv"), stream, Reporter())
+    assert stream.getvalue().decode().splitlines()[1:] == ["a,1.5,2,3.0,1.5,1.5,a,,"] * 5
+
+
+@pytest.mark.slow
+def test_output_that_is_appended_to_the_table_is_refused() -> None:
+    Path("rows.csv").write_text(table := "name,unit price,count\na,1.5,2\n")
+    with Path("rows.csv").open("a") as output:
+        command = [sys.executable, "-m", "hanse.cli.main", "predict", "run", "rows.csv"]
+        ended = subprocess.run(command, stdout=output, stderr=subprocess.PIPE, text=True, check=False)
+    assert (ended.returncode, Path("rows.csv").read_text()) == (2, table)
+    assert "would be written into rows.csv" in ended.stderr
