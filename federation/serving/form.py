@@ -26,7 +26,8 @@ _HEADERS = {
 def routes(name: str, version: str, predictor: predictors.Predictor) -> list[web.RouteDef]:
     async def describe(_: web.Request) -> web.Response:
         about = {"name": name, "version": version, "description": predictor.description}
-        return web.json_response({**about, "fields": _fields(predictor)})
+        downloads = {name: tensor.extensions[0] for name, tensor in predictor.file_outputs.items()}
+        return web.json_response({**about, "fields": _fields(predictor), "downloads": downloads})
 
     files = (web.get(path, functools.partial(_file, file)) for path, file in _FILES.items())
     return [*files, web.get("/form.json", describe)]
@@ -48,6 +49,7 @@ def _fields(predictor: predictors.Predictor) -> list[dict[str, Any]]:
         fields.append(
             {
                 **tensor.metadata(),
+                "extensions": tensor.extensions,
                 "isSingle": is_single,
                 "isOptional": tensor.name in predictor.optional,
                 "unit": predictor.units.get(tensor.name, ""),

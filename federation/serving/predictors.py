@@ -16,7 +16,8 @@ returns arrays by output name. The function also gets each of these that it has 
 The callable may have these attributes:
 
     inputs, outputs: names with a data type of the protocol, or with (data type, shape). The default shape is
-        [-1]. Without `inputs`, requests are not checked.
+        [-1]. Without `inputs`, requests are not checked. For ("FILE", extensions), see `file_cases`.
+    maximum_request_bytes: the largest request that a server accepts.
     optional: the inputs that a request may leave out.
     usual: the mean and the standard deviation of inputs, by name. Metrics measure a drift from them, and
         an answer warns of a value that is more than FAR_DEVIATIONS away.
@@ -40,6 +41,7 @@ import importlib
 import inspect
 import json
 import pathlib
+import re
 import shutil
 import sys
 import tempfile
@@ -58,8 +60,10 @@ if TYPE_CHECKING:
     from federation.analytics.training import served_cells
 
 KEY = "predictor"
+FILE = "FILE"
 FAR_DEVIATIONS = 4
 _LONGEST_EXAMPLE_CHARACTERS = 2000
+_EXTENSION = re.compile(r"(\.[A-Za-z0-9_-]+)+")
 _TABLE = "[tool.hanse]"
 
 
@@ -72,7 +76,7 @@ class Predictor:
 
     def __init__(
         self,
-        call: Callable[[Mapping[str, Any]], Any],
+        call: Callable[..., Any],
         name: str,
         cell_reader: served_cells.CellReader | None = None,
     ) -> None:
@@ -90,6 +94,15 @@ class Predictor:
             self.table = protocol.TableCells(cell_reader.skipped, cell_reader.read_request)
         self.inputs = _tensors(name, "inputs", getattr(call, "inputs", None))
         self.outputs = _tensors(name, "outputs", getattr(call, "outputs", None))
+        self.file_input = _find_file_input(name, self.inputs)
+        self.file_outputs = {tensor.name: tensor for tensor in self.outputs if tensor.extensions}
+        self.maximum_request_bytes = _read_maximum(name, getattr(call, "maximum_request_bytes", None))
+        self._takes_directory = self.has_files and "directory" in _list_further_parameters(call)
+        if self.file_outputs and not self._takes_directory:
+            raise NoPredictor(
+                f"the predictor from {name} returns a file; give it the parameter `directory` after its "
+                "inputs, and write the file there"
+            )
         self.optional = frozenset(map(str, getattr(call, "optional", None) or ()))
         self.usual = _pairs(name, getattr(call, "usual", None) or {})
         self.choices = _choices(getattr(call, "choices", None))
@@ -101,6 +114,11 @@ class Predictor:
         )
         self._warnings = getattr(call, "warnings", None)
         self._example = dict(getattr(call, "example", None) or {})
+
+    @property
+    def has_files(self) -> bool:
+        """Whether it takes or returns a file. It is then asked through `file_cases`."""
+        return bool(self.file_input or self.file_outputs)
 
     def read(self, body: protocol.Body) -> protocol.Request:
         """Return the named arrays of a request.
@@ -119,19 +137,24 @@ class Predictor:
         text = json.dumps(columns, default=str)
         return text if columns and len(text) <= _LONGEST_EXAMPLE_CHARACTERS else protocol.EXAMPLE
 
-    def __call__(self, tensors: protocol.Tensors) -> Mapping[str, Any]:
-        """Return the outputs for the inputs of a request. Raises: protocol.InvalidRequest, InvalidAnswer, and
-        any exception of the app.
+    def __call__(self, tensors: protocol.Tensors, directory: pathlib.Path | None = None) -> Mapping[str, Any]:
+        """Return the outputs for the inputs of a request.
+
+        Args:
+            tensors: That of a file holds its path.
+            directory: Where a predictor with files may write.
+
+        Raises: protocol.InvalidRequest, InvalidAnswer, and any exception of the app.
         """
-        inputs = protocol.fit(tensors, self.inputs, self.optional) if self.inputs else tensors
+        inputs = self._fit(tensors)
         try:
-            outputs = self.call(inputs)
+            outputs = self.call(inputs, directory=directory) if self._takes_directory else self.call(inputs)
         except ValueError as error:
             raise protocol.InvalidRequest(str(error) or "the model cannot use these values") from error
         except OverflowError as error:
             raise protocol.InvalidRequest("a value is too large for the model") from error
         except Exception as error:
-            if empty := next((name for name, values in inputs.items() if not values.size), None):
+            if empty := next((name for name, values in tensors.items() if not values.size), None):
                 raise protocol.InvalidRequest(f"input {empty} has no values; send at least one") from error
             raise
         if not isinstance(outputs, Mapping) or not outputs:
@@ -142,15 +165,26 @@ class Predictor:
 
     def warnings(self, tensors: protocol.Tensors) -> Iterator[tuple[int, str]]:
         """Yield a row's index and a sentence for each reason to doubt the answer to these valid inputs."""
-        inputs = protocol.fit(tensors, self.inputs, self.optional) if self.inputs else tensors
+        inputs = self._fit(tensors)
         if callable(self._warnings):
             yield from ((int(row), str(sentence)) for row, sentence in self._warnings(inputs))
         yield from self.warn_of_far_values(inputs)
 
+    def _fit(self, tensors: protocol.Tensors) -> dict[str, Any]:
+        inputs: dict[str, Any] = protocol.fit(tensors, self.inputs, self.optional) if self.inputs else tensors
+        if self.file_input is not None:
+            inputs[self.file_input.name] = inputs[self.file_input.name].item()
+        return inputs
+
     def warn_of_far_values(self, inputs: protocol.Tensors) -> Iterator[tuple[int, str]]:
         for name, (mean, deviation) in self.usual.items():
             values = inputs.get(name)
-            if values is None or values.dtype.kind not in "iuf" or values.ndim != 1 or not deviation > 0:
+            if (
+                not isinstance(values, np.ndarray)
+                or values.dtype.kind not in "iuf"
+                or values.ndim != 1
+                or not deviation > 0
+            ):
                 continue
             usual = f"{mean:.4g} ± {deviation:.4g} {self.units.get(name, '')}".rstrip()
             for row in np.flatnonzero(np.abs(values.astype(np.float64) - mean) > FAR_DEVIATIONS * deviation):
@@ -213,11 +247,38 @@ def _tensors(name: str, key: str, declared: Any) -> tuple[protocol.Tensor, ...]:
         raise wrong
     tensors = []
     for tensor, about in declared.items():
+        if about == FILE or (isinstance(about, list | tuple) and about[:1] in ([FILE], (FILE,))):
+            tensors.append(protocol.Tensor(str(tensor), protocol.BYTES, (1,), _read_extensions(name, about)))
+            continue
         data_type, shape = (about, [-1]) if isinstance(about, str) else _pair(about, wrong)
         if data_type not in protocol.DATA_TYPES:
             raise wrong
         tensors.append(protocol.Tensor(str(tensor), data_type, tuple(int(size) for size in shape)))
     return tuple(tensors)
+
+
+def _read_extensions(name: str, about: Any) -> tuple[str, ...]:
+    match about:
+        case [_, [*extensions]] if extensions and all(_EXTENSION.fullmatch(str(text)) for text in extensions):
+            return tuple(text.lower() for text in extensions)
+    raise NoPredictor(
+        f"a file of the predictor from {name} needs its extensions, as in ('FILE', ['.nii.gz', '.nii'])"
+    )
+
+
+def _find_file_input(name: str, inputs: Sequence[protocol.Tensor]) -> protocol.Tensor | None:
+    files = [tensor for tensor in inputs if tensor.extensions]
+    if len(files) > 1:
+        raise NoPredictor(
+            f"the predictor from {name} takes {len(files)} files; let it take one archive instead"
+        )
+    return files[0] if files else None
+
+
+def _read_maximum(name: str, declared: Any) -> int | None:
+    if declared is not None and (type(declared) is not int or declared < 1):
+        raise NoPredictor(f"maximum_request_bytes of the predictor from {name} must be a positive integer")
+    return declared
 
 
 def _pair(about: Any, wrong: NoPredictor) -> tuple[str, Sequence[int]]:
@@ -323,7 +384,7 @@ def _open_cell_reader(built: Any, stored: stored_models.StoredModel) -> served_c
 
 
 def _list_further_parameters(function: Callable[..., Any]) -> list[str]:
-    """Return the parameters after that for the arrays."""
+    """Return the parameters after the first."""
     try:
         return list(inspect.signature(function).parameters)[1:]
     except (TypeError, ValueError):  # calling it reports what is wrong with it

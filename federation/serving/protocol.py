@@ -40,7 +40,7 @@ MAXIMUM_ERROR_CHARACTERS = 4000
 """An error may quote a request, which can have names of any length."""
 MAXIMUM_DIMENSIONS = 32  # the limit of numpy 1
 MAXIMUM_VALUES = 2**24
-"""A body of the largest size has no room for more. Sizes of 0 count as 1, so empty tensors have it too."""
+"""A tensor may have this many values, or one for each byte of its request. Sizes of 0 count as 1."""
 MAXIMUM_ROW_CELLS = 2**20
 """Rows times inputs in a request. It may leave out inputs, so the body's size is no limit."""
 MAXIMUM_WARNINGS = 20
@@ -107,11 +107,15 @@ class InvalidAnswer(ValueError):
 
 @dataclasses.dataclass(frozen=True)
 class Tensor:
-    """What a model's input or output looks like. A dimension of -1 may have any size."""
+    """What a model's input or output looks like. A dimension of -1 may have any size.
+
+    extensions: of a file, with the default first. Clients send and receive a file as one element of BYTES.
+    """
 
     name: str
     data_type: str
     shape: tuple[int, ...] = (-1,)
+    extensions: tuple[str, ...] = ()
 
     def metadata(self) -> dict[str, Any]:
         return {"name": self.name, "datatype": self.data_type, "shape": list(self.shape)}
@@ -386,10 +390,11 @@ def _tensor(name: str, entry: Mapping[str, Any], body: bytes, start: int) -> tup
         raise InvalidRequest(f"input {name} has the datatype {data_type!r}; want {', '.join(DATA_TYPES)}")
     if not isinstance(shape, list) or not all(type(size) is int and size >= 0 for size in shape):
         raise InvalidRequest(f"input {name} needs a shape: a list of sizes, such as [1]")
-    if len(shape) > MAXIMUM_DIMENSIONS or math.prod(size or 1 for size in shape) > MAXIMUM_VALUES:
+    most_values = max(MAXIMUM_VALUES, len(body))
+    if len(shape) > MAXIMUM_DIMENSIONS or math.prod(size or 1 for size in shape) > most_values:
         raise InvalidRequest(
             f"the shape of input {name} is too large; want at most {MAXIMUM_DIMENSIONS} dimensions and "
-            f"{MAXIMUM_VALUES} values"
+            f"{most_values} values"
         )
     size = _parameters(entry, f"input {name}").get("binary_data_size")
     if size is None:

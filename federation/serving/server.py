@@ -25,41 +25,47 @@ import os
 import pathlib
 import shlex
 import socket
+import tempfile
 import time
 import traceback
 import urllib.parse
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
+from typing import TypeVar
 
-from aiohttp import http, web
+from aiohttp import hdrs, web
 
 from federation.models import personal_state, stored_models
 from federation.serving import (
     client_certificates,
+    file_requests,
     form,
     input_drift,
     predictors,
     protocol,
+    request_limits,
     request_metrics,
     steps,
     stopping,
+    transfers,
 )
 from federation.serving.protocol import RequestRefused
+from federation.serving.request_limits import Limits
+from federation.system import durable, scratch, tasks
 from federation.system import version as release
 from federation.telemetry import logs, metrics
 from federation.wire import addresses
 
 PROBES = frozenset({"/v2/health/live", "/v2/health/ready"})
 
-MAXIMUM_BODY_BYTES = 16 * 1024 * 1024
-MAXIMUM_BYTES_IN_PROGRESS = 4 * MAXIMUM_BODY_BYTES
-"""The bodies of all requests in progress together have at most this size."""
-MAXIMUM_IN_PROGRESS = 256
-BODY_SECONDS = 30.0
-"""How long a client may take to send a request's body."""
 REQUESTS_PER_CONNECTION = 101
 """After this many answers, the server closes the connection of the last one. So clients that keep their
 connections reach replicas that were started later. A prime number, because clients may take turns.
 """
+
+_LAST_ANSWER_SECONDS = 10.0
+"""How long a stopping server waits for a client to read an answer that is ready."""
+
+_Answer = TypeVar("_Answer")
 
 _log = logs.get_logger(__name__)
 
@@ -105,16 +111,6 @@ def load(
     )
 
 
-@dataclasses.dataclass(frozen=True)
-class Limits:
-    """How much a server accepts at once. See the constants of this module."""
-
-    body_bytes: int = MAXIMUM_BODY_BYTES
-    bytes_in_progress: int = MAXIMUM_BYTES_IN_PROGRESS
-    in_progress: int = MAXIMUM_IN_PROGRESS
-    body_seconds: float = BODY_SECONDS
-
-
 class ModelServer:
     """Answers requests for one model."""
 
@@ -132,11 +128,22 @@ class ModelServer:
         chain: the steps before and after the model; None for none.
         has_form: `GET /` is a page with which people try the model.
         on_failure: gets each exception of the predictor, instead of the log, which omits its text.
+
+        Raises: predictors.NoPredictor.
         """
         self._on_failure = on_failure or _log_failure
         self._chain = chain or steps.Chain()
+        if model.predictor.has_files and self._chain.has_steps:
+            raise predictors.NoPredictor(
+                "steps cannot pass on the files that this model's predictor takes or returns; remove "
+                "spec.steps, and do their work in the predictor"
+            )
         self._model = model
-        self._limits = limits or Limits()
+        self._resources = contextlib.ExitStack()
+        self._uploads: pathlib.Path | None = None
+        self._is_idle = asyncio.Event()
+        self._is_idle.set()
+        self._limits = limits or request_limits.choose(model.predictor)
         self._metrics = request_metrics.RequestMetrics(model.name, model.version, model.sha256)
         self._drift = input_drift.InputDrift(model.predictor.usual)
         self._thread = concurrent.futures.ThreadPoolExecutor(1, thread_name_prefix="predictions")
@@ -148,7 +155,7 @@ class ModelServer:
         self._tls: client_certificates.ServerTls | None = None
         self._local_hosts: frozenset[str] = frozenset()
         """The only names that requests may use while the server listens on loopback; otherwise empty."""
-        served = web.Application(client_max_size=self._limits.body_bytes, middlewares=[self._finish])
+        served = web.Application(middlewares=[self._finish])
         served.add_routes(
             [
                 web.get("/v2", self._server),
@@ -162,7 +169,7 @@ class ModelServer:
                 [
                     web.get(path, self._metadata),
                     web.get(f"{path}/ready", self._model_ready),
-                    web.post(f"{path}/infer", self._infer),
+                    web.post(f"{path}/infer", self._infer, expect_handler=transfers.defer_continue),
                 ]
             )
         if has_form:
@@ -170,7 +177,7 @@ class ModelServer:
         self._runner = web.AppRunner(
             served,
             access_log=None,
-            shutdown_timeout=stopping.LONGEST_PREDICTION_SECONDS,
+            shutdown_timeout=_LAST_ANSWER_SECONDS,
             handle_signals=False,
         )
 
@@ -184,6 +191,8 @@ class ModelServer:
         self._tls = tls
         context = None if tls is None else tls.listening_context
         self._chain.open()
+        if self._model.predictor.has_files and self._uploads is None:
+            self._uploads = self._resources.enter_context(scratch.directory("uploads"))
         await self._runner.setup()
         if host in addresses.EVERYWHERE and socket.has_dualstack_ipv6():
             both = socket.create_server(("::", port), family=socket.AF_INET6, dualstack_ipv6=True)
@@ -203,10 +212,15 @@ class ModelServer:
         """
         self._is_stopping = True
 
-    async def stop(self) -> None:
+    async def stop(self, wait_seconds: float = stopping.LONGEST_PREDICTION_SECONDS) -> None:
         """Stop listening, and wait for requests in progress."""
         self._is_stopping = True
+        for site in self._runner.sites:
+            await site.stop()
+        # aiohttp's own shutdown would no longer read the bodies that are still arriving.
+        await tasks.at_most(wait_seconds, self._is_idle.wait())
         await self._runner.cleanup()
+        self._resources.close()
         await self._chain.close()
         self._thread.shutdown(wait=False, cancel_futures=True)
 
@@ -265,34 +279,65 @@ class ModelServer:
 
     # ---- predictions -------------------------------------------------------------------------------------
 
-    async def _infer(self, request: web.Request) -> web.Response:
+    async def _infer(self, request: web.Request) -> web.StreamResponse:
         began = time.perf_counter()
         status = 500
         try:
             self._check_name(request)
             with self._admitted(request):
-                request_body = protocol.Body(await self._body(request), _json_length(request))
-                answer = await self._through_all_steps(request_body)
+                response = await (self._infer_file if self._uploads else self._infer_tensors)(request)
             status = 200
         except RequestRefused as error:
             status = error.status
             raise
         finally:
             self._metrics.answered(status, time.perf_counter() - began)
-        if answer.json_length is None:
-            return web.Response(body=answer.data, content_type="application/json")
-        return web.Response(
-            body=answer.data,
-            content_type="application/octet-stream",
-            headers={protocol.JSON_LENGTH: str(answer.json_length)},
-        )
+        return response
+
+    async def _infer_tensors(self, request: web.Request) -> web.StreamResponse:
+        chunks: list[bytes] = []
+        await transfers.receive(request, chunks.append, self._limits)
+        request_body = protocol.Body(b"".join(chunks), _json_length(request))
+        chunks.clear()
+        return _to_response(await self._through_all_steps(request_body))
+
+    async def _infer_file(self, request: web.Request) -> web.StreamResponse:
+        """Store the body in a directory that lasts until the answer is sent."""
+        model, json_length = self._model, _json_length(request)
+        is_protocol = json_length is not None or request.content_type == "application/json"
+
+        def answer(upload: file_requests.Upload) -> protocol.Body | file_requests.Download:
+            if request.transport is None:  # a prediction may take minutes
+                raise RequestRefused(400, "the client has closed its connection")
+            return file_requests.answer(model.predictor, model.name, model.version, upload)
+
+        with contextlib.ExitStack() as stack:
+            try:
+                place = stack.enter_context(tempfile.TemporaryDirectory(dir=self._uploads))
+                body = pathlib.Path(place, "body")
+                with body.open("wb") as file:
+                    await transfers.receive(request, file.write, self._limits)
+            except OSError as error:
+                status = 507 if durable.is_full(error) else 500
+                raise RequestRefused(status, f"the server cannot store the file: {error.strerror}") from error
+            upload = file_requests.Upload(
+                body,
+                dict(request.query),
+                json_length,
+                is_raw=model.predictor.file_input is not None and not is_protocol,
+                wants_json=request.headers.get(hdrs.ACCEPT) == "application/json",
+            )
+            answered = await self._run_in_turn(functools.partial(answer, upload))
+            if isinstance(answered, protocol.Body):
+                return _to_response(answered)
+            return await transfers.send(request, answered, self._limits, closes=self._is_stopping)
 
     async def _through_all_steps(self, request_body: protocol.Body) -> protocol.Body:
         """Prepare a request, ask the model, and finish its answer. Raises: RequestRefused."""
         model = self._model
         try:
             work = functools.partial(self._answer, await self._chain.prepared(request_body))
-            answer = await asyncio.get_running_loop().run_in_executor(self._thread, work)
+            answer = await self._run_in_turn(work)
             return await self._chain.refined(request_body, answer, model.name, model.version)
         except protocol.InvalidRequest as error:
             raise RequestRefused(400, str(error)) from error
@@ -303,7 +348,7 @@ class ModelServer:
         limits = self._limits
         length = request.content_length
         if length is not None and length > limits.body_bytes:
-            raise _too_large(limits)
+            raise transfers.refuse_size(limits)
         # A compressed body may become as large as the limit.
         size = limits.body_bytes if length is None or "Content-Encoding" in request.headers else length
         if (
@@ -313,49 +358,44 @@ class ModelServer:
             raise RequestRefused(503, "the server has too many requests in progress; try again")
         self._in_progress += 1
         self._bytes_in_progress += size
+        self._is_idle.clear()
         try:
             yield
         finally:
             self._in_progress -= 1
             self._bytes_in_progress -= size
+            if not self._in_progress:
+                self._is_idle.set()
 
-    async def _body(self, request: web.Request) -> bytes:
-        try:
-            async with asyncio.timeout(self._limits.body_seconds):
-                return await request.read()
-        except TimeoutError:
-            raise RequestRefused(
-                408, f"the body did not arrive within {self._limits.body_seconds:g} s"
-            ) from None
-        except web.HTTPRequestEntityTooLarge:
-            raise _too_large(self._limits) from None
-        except (web.RequestPayloadError, http.HttpProcessingError, ConnectionError):
-            request.content.feed_eof()  # otherwise aiohttp reads on after the answer, and logs a traceback
-            reason = "the body is incomplete, or not encoded as Content-Encoding and Transfer-Encoding say"
-            raise RequestRefused(400, reason, closes=True) from None
+    async def _run_in_turn(self, work: Callable[[], _Answer]) -> _Answer:
+        """Run work that calls the predictor, in its thread. Raises: RequestRefused."""
+
+        def run() -> _Answer:
+            try:
+                return work()
+            except RequestRefused:
+                raise
+            except protocol.InvalidRequest as error:
+                raise RequestRefused(400, str(error)) from error
+            except Exception as error:  # the app may raise anything; the text may quote a patient's values
+                self._on_failure(error)
+                raise RequestRefused(
+                    500, f"the model's predictor failed with {type(error).__name__}; see the log"
+                ) from error
+
+        return await asyncio.get_running_loop().run_in_executor(self._thread, run)
 
     def _answer(self, body: protocol.Body) -> protocol.Body:
-        """Parse a request, predict, and return the answer's body. Runs in the thread.
-
-        Raises: RequestRefused.
-        """
+        """Parse a request, predict, and return the answer's body."""
         model = self._model
-        try:
-            request = model.predictor.read(body)
-            outputs = model.predictor(request.inputs)
-            warnings = itertools.chain(request.warnings, model.predictor.warnings(request.inputs))
-            answer = protocol.write(model.name, model.version, request, outputs, warnings)
-            if model.predictor.inputs:  # otherwise clients could name any number of inputs
-                for name, window in self._drift.add(request.inputs):
-                    self._metrics.observe_inputs(name, window)
-            return answer
-        except protocol.InvalidRequest as error:
-            raise RequestRefused(400, str(error)) from error
-        except Exception as error:  # the app's code may raise anything; the text may quote a patient's values
-            self._on_failure(error)
-            raise RequestRefused(
-                500, f"the model's predictor failed with {type(error).__name__}; see the log"
-            ) from error
+        request = model.predictor.read(body)
+        outputs = model.predictor(request.inputs)
+        warnings = itertools.chain(request.warnings, model.predictor.warnings(request.inputs))
+        answer = protocol.write(model.name, model.version, request, outputs, warnings)
+        if model.predictor.inputs:  # otherwise clients could name any number of inputs
+            for name, window in self._drift.add(request.inputs):
+                self._metrics.observe_inputs(name, window)
+        return answer
 
     # ---- all answers -------------------------------------------------------------------------------------
 
@@ -374,7 +414,7 @@ class ModelServer:
             answer = web.json_response({"error": str(error)}, status=error.status)
             if error.status == 503:
                 answer.headers["Retry-After"] = "1"
-            if error.closes:
+            if error.closes or (hdrs.EXPECT in request.headers and not request.content.at_eof()):
                 answer.force_close()
         except web.HTTPException as error:
             message = f"{error.reason}: {request.method} {request.path[:200]}"
@@ -407,10 +447,11 @@ def _check_certificate(request: web.Request, tls: client_certificates.ServerTls)
         raise RequestRefused(503, "a CA was removed since this connection began; connect again", closes=True)
 
 
-def _too_large(limits: Limits) -> RequestRefused:
-    return RequestRefused(
-        413, f"a request may have at most {limits.body_bytes} bytes; send fewer rows at once"
-    )
+def _to_response(answer: protocol.Body) -> web.Response:
+    if answer.json_length is None:
+        return web.Response(body=answer.data, content_type="application/json")
+    headers = {protocol.JSON_LENGTH: str(answer.json_length)}
+    return web.Response(body=answer.data, content_type="application/octet-stream", headers=headers)
 
 
 def _json_length(request: web.Request) -> int | None:
@@ -447,7 +488,12 @@ async def serving(
 
 def request_line(url: str, model: LoadedModel) -> str:
     """Return a curl command with an example request."""
-    example = json.dumps(model.predictor.example())
     has_proxy = any(os.environ.get(name) for name in ("http_proxy", "all_proxy", "ALL_PROXY"))
     direct = ["--noproxy", "*"] if has_proxy else []  # a proxy cannot reach this machine's own address
-    return shlex.join(["curl", "-s", *direct, f"{url}{model.path}/infer", "-d", example])
+    command, predictor = ["curl", "-s", *direct, f"{url}{model.path}/infer"], model.predictor
+    if predictor.file_input is None:
+        return shlex.join([*command, "-d", json.dumps(predictor.example())])
+    command += ["--data-binary", f"@{predictor.file_input.name}{predictor.file_input.extensions[0]}"]
+    if output := next(iter(predictor.file_outputs.values()), None):
+        command += ["--fail", "--show-error", "-o", f"{output.name}{output.extensions[0]}"]
+    return shlex.join(command)

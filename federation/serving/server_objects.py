@@ -111,8 +111,13 @@ def pod(workload: interface.Workload, platform: pods.Platform) -> Object:
     ready, live = (
         {"path": f"/v2/health/{probe}", "port": "http", "scheme": scheme} for probe in ("ready", "live")
     )
-    container["readinessProbe"] = {"httpGet": ready, "periodSeconds": 5}
-    container["livenessProbe"] = {"httpGet": live, "periodSeconds": 20}
+    # A prediction may use all of the pod's CPU quota, and some libraries keep Python's GIL while they compute.
+    container["readinessProbe"] = {"httpGet": ready, "periodSeconds": 5, "timeoutSeconds": 30}
+    container["livenessProbe"] = {
+        "httpGet": live,
+        "periodSeconds": 20,
+        "timeoutSeconds": int(stopping.LONGEST_PREDICTION_SECONDS / 3),  # it restarts after three failures
+    }
     container["startupProbe"] = {"httpGet": live, "periodSeconds": 1, "failureThreshold": STARTUP_SECONDS}
     return template
 

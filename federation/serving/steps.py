@@ -105,9 +105,13 @@ class Chain:
         self.before: Step | None = None
         self.after: Step | None = None
 
+    @property
+    def has_steps(self) -> bool:
+        return any(self._urls.values())
+
     def open(self) -> None:
         """Prepare connections. Call it in the event loop."""
-        if any(self._urls.values()):
+        if self.has_steps:
             timeout = aiohttp.ClientTimeout(total=SECONDS)
             self._session = session = aiohttp.ClientSession(timeout=timeout, trust_env=False)
             self.before, self.after = (

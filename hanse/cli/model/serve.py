@@ -22,6 +22,8 @@ if TYPE_CHECKING:
     from federation.serving import server
 
 DEFAULT_PORT = 8080
+STOP_SECONDS = 60.0
+"""How long requests may go on after Ctrl-C."""
 
 
 def serve(
@@ -122,7 +124,7 @@ async def _until_interrupted(
     document = {"url": url, "model": model.name, "version": model.version, "sha256": model.sha256}
     output.result(form, text, {**document, "request": request})
     await asked_to_stop.wait()
-    await serving.stop()
+    await serving.stop(STOP_SECONDS)
 
 
 def _show_failure(error: Exception) -> None:

@@ -148,7 +148,7 @@ async def test_more_work_than_the_limits_allow_is_refused() -> None:
         may_end.wait()
         return inputs
 
-    limits = server.Limits(body_bytes=1000, in_progress=1, body_seconds=0.01)
+    limits = server.Limits(body_bytes=1000, in_progress=1, stall_seconds=0.01)
     async with server.serving(of(slow), limits=limits) as url, aiohttp.ClientSession() as session:
         place = f"{url}/v2/models/m/infer"
 
@@ -175,7 +175,7 @@ async def test_more_work_than_the_limits_allow_is_refused() -> None:
             yield b"{"
             await asyncio.Event().wait()
 
-        assert await ask(data=never_ends()) == (408, "the body did not arrive within 0.01 s")
+        assert await ask(data=never_ends()) == (408, "the body has stalled for 0.01 s")
 
 
 @pytest.mark.parametrize(
