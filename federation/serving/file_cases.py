@@ -6,9 +6,9 @@
 
         def __call__(self, inputs, directory): ...
 
-Each case has a private directory, which its caller removes. The predictor receives the path of a copy in it, so
-it cannot damage the original and does not learn its name. It must return paths in that directory too, so no
-request can make it send one of the server's own files.
+Each case has a private directory, which its caller removes. The predictor receives the path of a copy there,
+so it cannot damage the original. It must return paths in that directory too, so that no request can make it
+send one of the server's own files.
 """
 
 from __future__ import annotations

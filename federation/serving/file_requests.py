@@ -1,8 +1,8 @@
 """Converts a request to a case of a predictor with files, and its answer back. It blocks.
 
-The server has stored the request's body in a file. That body is either the case's file itself, with any further
-inputs in the URL's query, or a request of the protocol in which the file is one element of BYTES. In JSON,
-which has no bytes, that element is in base64.
+The server has stored the request's body in a file. That body is either the case's file itself, with any
+further inputs in the URL's query, or a request of the protocol in which the file is one element of BYTES. In
+JSON, which has no bytes, that element is in base64.
 """
 
 from __future__ import annotations

@@ -7,6 +7,7 @@ pyfunc model, one of Hanse runs the code that is stored with it.
 
 from __future__ import annotations
 
+import dataclasses
 import hashlib
 import logging
 import math
@@ -24,7 +25,7 @@ import numpy as np
 from federation.apps import bundle
 from federation.apps.errors import AppError
 from federation.models import personal_state, stored_models
-from federation.serving import predictors, protocol, table_imports
+from federation.serving import file_cases, predictors, protocol, table_imports
 
 _PREFIX = "hanse-predictor-"
 
@@ -33,6 +34,13 @@ _log = logging.getLogger(__name__)
 
 class NotLoadable(Exception):
     """A folder has no model that can answer. The text is one sentence with the next step."""
+
+
+@dataclasses.dataclass(frozen=True)
+class NamedFile:
+    """A file that Hanse's SDK passes by its path. No request to MLflow can create one."""
+
+    path: Path
 
 
 class Model:
@@ -66,6 +74,8 @@ class Model:
         Raises: ValueError if the model cannot use the input.
         """
         is_frame = hasattr(model_input, "iloc")
+        if self._predictor.has_files:
+            return self._predict_cases(model_input, is_frame=is_frame)
         try:
             request = self._read(self._columns(model_input), is_frame=is_frame)
             outputs = self._predictor(request.inputs)
@@ -88,6 +98,57 @@ class Model:
         return type(model_input)(
             {name: list(values) for name, values in arrays.items()}, index=model_input.index
         )
+
+    def _predict_cases(self, model_input: Any, *, is_frame: bool) -> Any:
+        """Ask a predictor with files once for each row. A file is its bytes, in both directions."""
+        names = {tensor.name for tensor in self._predictor.inputs}
+        columns = {
+            name: [values]
+            if isinstance(values, bytearray | NamedFile) or np.isscalar(values)
+            else list(values)
+            for name, values in self._columns(model_input).items()
+            if name in names or not is_frame
+        }
+        answers = [
+            self._predict_case(dict(zip(columns, row, strict=True)))
+            for row in zip(*columns.values(), strict=True)
+        ]
+        if not answers:
+            raise ValueError(f"there is no case; pass {', '.join(sorted(names))}")
+        outputs = {name: [answer[name] for answer in answers] for name in answers[0]}
+        if is_frame:
+            return type(model_input)(outputs, index=model_input.index)
+        files = self._predictor.file_outputs
+        return {name: np.array(values, object if name in files else None) for name, values in outputs.items()}
+
+    def _predict_case(self, row: dict[str, Any]) -> dict[str, Any]:
+        file_input, file = self._predictor.file_input, None
+        with tempfile.TemporaryDirectory(prefix="hanse-case-") as place:
+            if file_input is not None:
+                content, name = row.pop(file_input.name, None), ""
+                if isinstance(content, NamedFile):
+                    name, content = content.path.name, content.path.read_bytes()
+                if not isinstance(content, bytes | bytearray):
+                    raise ValueError(f"input {file_input.name} must be the bytes of a file")
+                file = file_cases.place_input(file_input, Path(place), name)
+                file.write_bytes(content)
+            request = self._read({name: [value] for name, value in row.items()}, is_frame=False)
+            answer = file_cases.ask(self._predictor, file, request.inputs, Path(place))
+            if answer.warnings:
+                _log.warning("the predictor doubts a case; `hanse predict` shows why")
+            return {
+                name: value.read_bytes()
+                if isinstance(value, Path)
+                else value[0]
+                if len(value) == 1
+                else value
+                for name, value in answer.outputs.items()
+            }
+
+    @property
+    def file_input(self) -> str:
+        """The name of the input that is a file; empty if there is none."""
+        return self._predictor.file_input.name if self._predictor.file_input else ""
 
     def _read(self, values_by_name: Mapping[Any, Any], *, is_frame: bool) -> protocol.Request:
         """Return the tensors that a request with these values would have. Raises: ValueError."""
@@ -125,6 +186,8 @@ class Model:
         if isinstance(model_input, list) and all(isinstance(row, Mapping) for row in model_input):
             names = dict.fromkeys(name for row in model_input for name in row)
             return {name: [row.get(name) for row in model_input] for name in names}
+        if self.file_input:
+            return {self.file_input: model_input}
         if len(self._predictor.inputs) != 1:
             raise ValueError("the model takes its inputs by name; pass a data frame or a dictionary")
         return {self._predictor.inputs[0].name: model_input}

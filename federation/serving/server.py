@@ -315,7 +315,7 @@ class ModelServer:
             try:
                 place = stack.enter_context(tempfile.TemporaryDirectory(dir=self._uploads))
                 body = pathlib.Path(place, "body")
-                with body.open("wb") as file:
+                with body.open("wb") as file:  # noqa: ASYNC230  (a thread would cost more than the write)
                     await transfers.receive(request, file.write, self._limits)
             except OSError as error:
                 status = 507 if durable.is_full(error) else 500

@@ -111,7 +111,7 @@ def pod(workload: interface.Workload, platform: pods.Platform) -> Object:
     ready, live = (
         {"path": f"/v2/health/{probe}", "port": "http", "scheme": scheme} for probe in ("ready", "live")
     )
-    # A prediction may use all of the pod's CPU quota, and some libraries keep Python's GIL while they compute.
+    # A prediction may use all of the pod's CPU quota, and some libraries hold Python's GIL meanwhile.
     container["readinessProbe"] = {"httpGet": ready, "periodSeconds": 5, "timeoutSeconds": 30}
     container["livenessProbe"] = {
         "httpGet": live,

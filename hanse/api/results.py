@@ -109,10 +109,11 @@ class Run:
     def predict(self, rows: Any, *, edge: str = "") -> Any:
         """Ask the model, as `hanse serve` would. This runs the code of the model's app in your process.
 
-        rows: a pandas.DataFrame, a list of rows such as [{"age": 63}], or values by column.
+        rows: a pandas.DataFrame, a list of rows such as [{"age": 63}], or values by column. For a predictor
+            that takes a file: its path or its bytes, or a list of those.
         edge: use this simulated edge's own state, for an app with `personal-state`.
 
-        Returns a data frame for a data frame, and otherwise numpy arrays by name.
+        Returns a data frame for a data frame, and otherwise numpy arrays by name, with bytes for a file.
         """
         from federation.serving import pyfunc  # other functions do not wait for its libraries
 
@@ -125,7 +126,8 @@ class Run:
                     self._predictors[edge] = pyfunc.Model(directory, predictions.read_state(directory, edge))
                     if not edge and (caution := predictions.describe_missing_state(directory)):
                         session.note(caution)
-            return self._predictors[edge].predict(rows)
+            model = self._predictors[edge]
+            return model.predict(_mark_paths(rows, model.file_input) if model.file_input else rows)
         except (pyfunc.NotLoadable, ValueError) as error:
             raise Refused(str(error)) from None
 
@@ -307,3 +309,25 @@ def _measured(
         name if phase == main_phase and name not in row else f"{phase}.{name}": value
         for name, value in (*part.metrics.items(), *part.lists.items())
     }
+
+
+def _mark_paths(rows: Any, file_input: str) -> Any:
+    """Return the same cases with each path as a NamedFile. Raises: Refused."""
+    from federation.serving import pyfunc
+
+    def mark(case: Any) -> Any:
+        if isinstance(case, Mapping):
+            return {**case, file_input: mark_all(case[file_input])} if file_input in case else case
+        if not isinstance(case, str | Path):
+            return case
+        if not Path(case).is_file():
+            raise Refused(f"{case} is not a file; pass the path or the bytes of each case")
+        return pyfunc.NamedFile(Path(case))
+
+    def mark_all(cases: Any) -> Any:
+        is_single = isinstance(cases, str | Path | bytes | bytearray | Mapping)
+        return mark(cases) if is_single else [mark(case) for case in cases]
+
+    if not hasattr(rows, "iloc"):
+        return mark_all(rows)
+    return rows.assign(**{file_input: mark_all(rows[file_input])}) if file_input in rows else rows

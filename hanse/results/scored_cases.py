@@ -41,11 +41,8 @@ def write(predictor: predictors.Predictor, source: Path, to: Path, reporter: Rep
     """Predict a file, or all files below a folder. No existing file is replaced. Raises: Refused, OSError."""
     file_input = predictor.file_input
     assert file_input is not None
-    if needed := [
-        tensor.name
-        for tensor in predictor.inputs
-        if tensor != file_input and tensor.name not in predictor.optional
-    ]:
+    further = [tensor.name for tensor in predictor.inputs if tensor != file_input]
+    if needed := [name for name in further if name not in predictor.optional]:
         raise Refused(f"the predictor also needs {sentences.listed(needed)}; add that to its `optional`")
     if source.is_dir() and to.resolve().is_relative_to(source.resolve()):
         raise Refused(

@@ -1,4 +1,4 @@
-"""`hanse predict`: writes the rows of a table with a model's predictions."""
+"""`hanse predict`: writes a model's predictions for the rows of a table, or for a folder of files."""
 
 from __future__ import annotations
 
@@ -28,12 +28,21 @@ def predict(
         ),
     ],
     file: Annotated[
-        Path, typer.Argument(metavar="FILE", help="A table in any format that a template can train on.")
+        Path,
+        typer.Argument(
+            metavar="FILE|FOLDER",
+            help="A table in any format that a template can train on, or the files for a predictor that "
+            "takes one.",
+        ),
     ],
     in_namespace: options.Namespace = "",
     to: Annotated[
         Path | None,
-        typer.Option("--to", metavar="FILE", help="The CSV file to write (default: standard output)."),
+        typer.Option(
+            "--to",
+            metavar="FILE|FOLDER",
+            help="The CSV file, or the folder for the results of files (default: standard output).",
+        ),
     ] = None,
     app: local_models.App = None,
     edge: local_models.Edge = "",
@@ -46,16 +55,21 @@ def predict(
     predicted has only the error, and the command then exits with 1 after it has written all rows. The app's
     predictor must declare `inputs` with one value per row.
 
+    A predictor that takes a file is called for each file in FOLDER. The files that it returns go into the
+    folder of --to, with a `predictions.csv` for its other outputs. No existing file there is replaced.
+
     Only you can read a new file, an existing one keeps its mode, and the git repository around it ignores it.
 
     Examples:
         # Score new rows with the latest simulation of a training
         hanse predict costs stays.xlsx --to scored.csv
+        # Segment each scan in a folder
+        hanse predict organs scans --to masks
     """
-    from hanse.results import scored_files  # the help does not wait for numpy and Arrow
+    from hanse.results import scored_cases, scored_files  # the help does not wait for numpy and Arrow
 
-    if not file.is_file():
-        raise Refused(f"{file} is not a file; pass a CSV, Parquet or Excel file")
+    if not file.is_file() and not file.is_dir():
+        raise Refused(f"{file} is not a file; pass a CSV, Parquet or Excel file, or a folder of cases")
     if to is not None and to.exists() and to.samefile(file):
         raise Refused(f"--to {to} would replace the table itself; choose another file")
     if to is None and _is_standard_output(file):
@@ -69,10 +83,25 @@ def predict(
     with (
         contextlib.redirect_stdout(sys.stderr),  # what the app prints must not end up among the rows
         local_models.loaded(session, run, in_namespace, hub_namespace, app, edge) as model,
-        _opened(to_resolved, standard_output.buffer) as stream,
     ):
-        counts = scored_files.write(model.predictor, file, stream, session.reporter)
-    text = f"predicted {counts.rows - counts.errors:,} of {counts.rows:,} rows"
+        unit = "files" if model.predictor.file_input else "rows"
+        if model.predictor.file_input:
+            if to is None:
+                raise Refused("this model takes files, so its results need a folder; add --to FOLDER")
+            with _interrupted_by_signals():
+                counts = scored_cases.write(model.predictor, file, to, session.reporter)
+        else:
+            if model.predictor.file_outputs:
+                raise Refused(
+                    "this model returns a file for a row; query it with `hanse serve` or from Python"
+                )
+            if file.is_dir():
+                raise Refused(
+                    f"{file} is not a file, and this model takes rows; pass a CSV, Parquet or Excel file"
+                )
+            with _opened(to_resolved, standard_output.buffer) as stream:
+                counts = scored_files.write(model.predictor, file, stream, session.reporter)
+    text = f"predicted {counts.rows - counts.errors:,} of {counts.rows:,} {unit}"
     if counts.warnings:
         text += f", {counts.warnings:,} of them with a warning"
     if to is None:
@@ -80,7 +109,8 @@ def predict(
     else:
         output.result(form, f"{text}; the result is in {to}", {"path": str(to), **vars(counts)})
     if counts.errors:
-        raise Failed("some rows have no prediction; the last column of the result has each cause")
+        table = scored_cases.TABLE if unit == "files" else "the result"
+        raise Failed(f"some {unit} have no prediction; the last column of {table} has each cause")
 
 
 def _is_standard_output(file: Path) -> bool:
