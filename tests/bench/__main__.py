@@ -14,6 +14,7 @@ from typing import Any
 from tests.bench import (
     bandwidth_limit,
     edits,
+    file_serving,
     gate_cost,
     growth,
     hanse,
@@ -64,6 +65,7 @@ PARTS = (
     hospitals.PART,
     tables.PART,
     scoring.PART,
+    file_serving.PART,
     studies.PART,
     sweeps.PART,
     many_edges.PART,

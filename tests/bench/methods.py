@@ -98,6 +98,11 @@ BY_PART = {
         it once, and its first round does not count because it starts the workers.
     """,
     "tables": "Hanse and pandas read the same synthetic CSV file three times.",
+    "file-serving": """
+        curl uploads random bytes to a predictor that only hashes them, so the figures show the server's own
+        cost. For comparison, a plain aiohttp handler streams the file to disk and calls the same predictor.
+        Each time is the median of seven requests, which alternate between the servers.
+    """,
     "scoring": """
         `hanse predict` writes a prediction for each row of a synthetic CSV file. For comparison, a training's
         client reads the same file. Each runs once, in a process of its own. Plain numbers are much quicker

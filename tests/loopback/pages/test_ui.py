@@ -26,7 +26,7 @@ from federation.serving import server as model_server
 from hanse.results import live_status, outcomes, run_notes
 from hanse.session.session import Session
 from hanse.ui import hub, run_directories, server
-from tests.fakes import api_server, awkward_runs, browser, histories
+from tests.fakes import api_server, awkward_runs, browser, file_app, histories
 
 pytestmark = [pytest.mark.slow]
 
@@ -554,6 +554,26 @@ async def test_classes_files_and_values_under_the_cursor(tmp_path: Path, tab: as
         await tab.locator(".u-over").hover(position={"x": 2, "y": 20})
         values = ["budapest0.800", "cleveland0.600", "all clusters0.500", "zurich0.250"]
         await expect(tab.get_by_role("tooltip").locator("p")).to_contain_text(values)
+
+
+@pytest.mark.full
+async def test_a_form_uploads_a_scan_and_downloads_its_mask(tab: async_api.Page, tmp_path: Path) -> None:
+    predictor = predictors.Predictor(file_app.build_predictor(), "app:load")
+    served = model_server.ModelServer(model_server.LoadedModel("m", "1", "00", predictor), has_form=True)
+    try:
+        await tab.goto(f"http://{await served.start('127.0.0.1', 0)}")
+        for name, shown in (("scan.tar.gz", "ends in .nii.gz or .nii"), ("Ada.NII", "Download mask.nii.gz")):
+            (tmp_path / name).write_bytes(b"\0\xffa")
+            await tab.get_by_label("scan").set_input_files(tmp_path / name)
+            await tab.get_by_label("factor").fill("1.5")
+            await tab.get_by_role("button", name="Ask the model").click()
+            await expect(tab.get_by_role("status")).to_contain_text(shown)
+        await expect(tab.locator("dd")).to_have_text(["Download mask.nii.gz", "4.5", ".nii"])
+        async with tab.expect_download() as download:
+            await tab.get_by_role("link").click()
+        assert Path(await (await download.value).path()).read_bytes() == b"a\xff\0"  # noqa: ASYNC240
+    finally:
+        await served.stop()
 
 
 @pytest.mark.full
