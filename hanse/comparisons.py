@@ -6,10 +6,13 @@ policies decide about it as about any other. The training's model is the documen
 
 from __future__ import annotations
 
+import collections
+import contextlib
 import dataclasses
+import itertools
 import json
 import tempfile
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,14 +27,15 @@ from federation.apps import comparison as comparison_app
 from federation.apps.comparison.dataset_statistics import cells, comparison, grouping, stability
 from federation.models import data_use, model_store, training_status
 from federation.models.training_view import KIND, Training
+from federation.system import scratch
 from hanse.api_server import kube_api
-from hanse.apps import packing
+from hanse.apps import case_apps, locking, packing, readiness
 from hanse.display import failure_report
 from hanse.hub import applying, downloads, selectors, submission, trainings
 from hanse.results import column_orders, earlier_runs
 from hanse.session.errors import Error, Failed, Refused
 from hanse.session.session import Session
-from hanse.simulation import examples, local_run
+from hanse.simulation import app_environments, examples, local_run
 from hanse.simulation.local import scenario, shared_folders
 
 LABEL: Final = "hanse.dev/comparison"
@@ -79,6 +83,50 @@ def training_for(
     training = validation.parse(document, "the comparison")
     assert isinstance(training, training_api.FederatedTraining)
     return training
+
+
+@contextlib.contextmanager
+def for_cases(
+    training: training_api.FederatedTraining, project: scenario.Scenario, lock: Callable[[Path], None]
+) -> Iterator[training_api.FederatedTraining]:
+    """Yield the comparison of the cases that a project's app declares, or else the one of tables.
+
+    lock: locks the project's app, so that each comparison has the same packages and the same digest.
+
+    Raises: Refused, AppError, OSError.
+    """
+    app = project.app_directory
+    if app is None or (declaration := case_apps.read(app)) is None:
+        yield training
+        return
+    document = training.manifest(defaults=False)
+    settings = document["spec"]["app"]["runConfig"]
+    if settings["file"]:
+        raise Refused("`files` in [tool.hanse.cases] chooses this project's cases; omit --file")
+    declared_bins = {notation.name(fact): values for fact, values in declaration.values.items()}
+    for fact, values in declared_bins.items():
+        try:
+            cells.named(values)
+        except ValueError as error:
+            raise Refused(f"values.{fact} in [tool.hanse.cases]: {error}") from error
+    settings["bins"] = json.dumps(declared_bins | json.loads(settings["bins"]))
+    client = project.training.spec.client.manifest(defaults=False)
+    document["spec"]["client"] = {key: client[key] for key in ("image", "resources") if key in client}
+    lock(app)
+    with scratch.directory("comparison") as place:
+        case_apps.write(app, declaration, place / "app")
+        document["spec"]["app"]["source"] = {"path": str(place / "app")}
+        yield training_api.FederatedTraining.model_validate(document)
+
+
+def of_project_on_hub(
+    session: Session, training: training_api.FederatedTraining, place: Path, timeout: float
+) -> Comparison:
+    """Compare the hub's edges by the cases that a project declares. Raises: Refused, Failed."""
+    project = scenario.read(examples.federation(session, place))
+    target = readiness.place_of(project.training.spec.manifest())
+    with for_cases(training, project, lambda app: locking.ensure(session, app, target)) as of_cases:
+        return session.run(on_hub, of_cases, timeout)
 
 
 def _bins(arguments: Sequence[str]) -> dict[str, list[float] | list[str]]:
@@ -191,10 +239,13 @@ def simulated(
     directory = examples.federation(session, place)
     plan = scenario.read(directory)
     training = training_for(dataset, plan.training.metadata.namespace or "default", bins, file, labels)
-    plan = scenario.with_training(plan, training)
-    for warning in shared_folders.warnings(plan):
-        session.note(warning)
-    outcome = local_run.run(session, plan, timeout, shows_progress=shows_progress)
+    with for_cases(
+        training, plan, lambda _: app_environments.lock(session, plan, on_clusters=False)
+    ) as chosen:
+        comparing = scenario.with_training(plan, chosen)
+        for warning in shared_folders.warnings(comparing):
+            session.note(warning)
+        outcome = local_run.run(session, comparing, timeout, shows_progress=shows_progress)
     if not outcome.succeeded:
         cause = failure_report.in_one_line(outcome.message, outcome.cluster_statuses)
         raise Failed(f"{outcome.training}: {cause}")
@@ -227,6 +278,7 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
             "name": cluster.name,
             "rows": 0,
             "problem": cluster.message or str(cluster.state),
+            "unreadable": 0,
             "columns": {},
             "files": [],
         }
@@ -241,6 +293,7 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
                 "name": answer.name,
                 "rows": answer.rows,
                 "problem": answer.problem,
+                "unreadable": int(run.document["clusters"][answer.name].get("unreadable", 0)),
                 "columns": {
                     column: _bins_of(
                         named.get(column, cells.STANDARD), groups, integers=column in answer.whole
@@ -253,6 +306,7 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
         ]
         + absent,
         "notCompared": comparison.not_compared(answers, named),
+        "unlikeOthers": _find_unlike(answers),
         "differences": [
             {
                 "clusters": [pair.one, pair.other],
@@ -266,6 +320,25 @@ def summary(dataset: str, run: Comparison) -> dict[str, Any]:
             for pair in (comparison.since(run.before, run.document) if run.before else ())
         ],
     }
+
+
+def _find_unlike(answers: Sequence[comparison.Answer]) -> dict[str, list[str]]:
+    """Return by cluster the columns in which it is Different from more than half of the other clusters."""
+    unlike: dict[str, list[str]] = {}
+    for column in dict.fromkeys(name for answer in answers for name in answer.columns):
+        counted = [answer for answer in answers if any(rows for *_, rows in answer.columns.get(column, ()))]
+        votes = collections.Counter[str]()
+        for left, right in itertools.combinations(counted, 2):
+            shared_count = len(left.columns.keys() & right.columns.keys())
+            difference = stability.of_column(
+                column, left.columns[column], right.columns[column], shared_count
+            )
+            if difference.verdict is stability.Verdict.DIFFERENT:
+                votes.update((left.name, right.name))
+        for name, count in votes.items():
+            if 2 * count > len(counted) - 1:
+                unlike.setdefault(name, []).append(column)
+    return dict(sorted(unlike.items()))
 
 
 def _bins_of(of: cells.Cells, groups: Sequence[grouping.Group], *, integers: bool) -> list[dict[str, Any]]:

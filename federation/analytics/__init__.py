@@ -10,7 +10,7 @@ It is below `federation`, because a package at the top level would hide one more
 - `formula_language` reads and computes formulas and expressions as R does.
 - `studies` reads the plan of a study, and applies it to a table.
 - `disclosure` decides what may leave an edge.
-- `histograms` answers `hanse datasets compare`.
+- `histograms` answers `hanse datasets compare`, and `case_facts` gives it rows for files that are no tables.
 
 The apps themselves are in `simulations/templates`, and what the commands do with tables is in
 `hanse.analytics`. Start reading in `reading`.

@@ -59,8 +59,11 @@ class Files:
 
 
 def reply(message: Message, context: Context) -> Message:
+    return build_reply(message, answer(context))
+
+
+def build_reply(message: Message, counts: Mapping[str, Any]) -> Message:
     declared_records.declare(comparison.RECORD)
-    counts = answer(context)
     record = ConfigRecord({comparison.RECORD: json.dumps(counts)})
     metrics = MetricRecord({"num-examples": int(counts["rows"])})
     return Message(RecordDict({comparison.RECORD: record, "metrics": metrics}), reply_to=message)

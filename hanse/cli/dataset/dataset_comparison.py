@@ -9,12 +9,14 @@ from typing import Annotated, Any, Final
 
 import typer
 
+from federation.api import sentences
 from federation.apps.comparison.dataset_statistics import grouping
 from federation.models import data_use
 from hanse import comparisons
 from hanse.cli.common import options, output, times
 from hanse.display import tables
 from hanse.results import column_orders
+from hanse.session.errors import Refused
 
 _PAIRS: Final = 10
 """How many pairs of clusters are shown without `-o wide`."""
@@ -29,6 +31,14 @@ def compare(
         typer.Argument(
             metavar="[DIR]",
             help="Compare the simulated edges of this project (default: the edges of the hub).",
+        ),
+    ] = None,
+    project: Annotated[
+        Path | None,
+        typer.Option(
+            "--project",
+            metavar="DIR",
+            help="Compare the hub's edges by the cases that this project's app declares (default: tables).",
         ),
     ] = None,
     bins: Annotated[
@@ -53,11 +63,14 @@ def compare(
     ] = 600.0,
     form: output.Form = output.Output.TEXT,
 ) -> None:
-    """Compare a dataset's tables between clusters.
+    """Compare a dataset's tables or cases between clusters.
 
     This compares the rows, missing values and histograms of CSV, Parquet and Excel files, and lists the files
     and columns that it skipped. Each owner's policy applies as it does to a training. Run the command again
     later to see which edges have changed.
+
+    For other files, such as scans, a project's app can declare a function under `[tool.hanse.cases]` that
+    gives a row of facts for each case. The command then compares those rows, and counts the unreadable cases.
 
     The stability index measures how much two edges differ in the column that differs most. Below 0.1 they are
     alike and above 0.25 they are different, although both limits are higher with few rows. Counts of fewer
@@ -70,11 +83,17 @@ def compare(
         hanse datasets compare heart-disease simulations/hospitals -o wide
     """
     session = options.session()
+    if scenario is not None and project is not None:
+        raise Refused(
+            "--project is for the edges of a hub, and DIR for simulated ones; pass only one of them"
+        )
     if scenario is None:
         where = namespace or session.own_namespace()
         training = comparisons.training_for(dataset, where, bins or [], file, labels)
-
-        run = session.run(comparisons.on_hub, training, timeout)
+        if project is None:
+            run = session.run(comparisons.on_hub, training, timeout)
+        else:
+            run = comparisons.of_project_on_hub(session, training, project, timeout)
     else:
         signal.signal(signal.SIGTERM, signal.default_int_handler)
         run = comparisons.simulated(
@@ -100,8 +119,18 @@ def lines(result: Mapping[str, Any], *, wide: bool) -> list[str]:
             f"{change['verdict']} ({change['stabilityIndex']:.2f} in {change['column']})" if change else ""
         )
         name, count = cluster["name"], cluster["rows"] or ""
-        rows.append({"CLUSTER": name, "ROWS": count, "SINCE-LAST-TIME": since, "PROBLEM": cluster["problem"]})
-    unused = [head for head in ("SINCE-LAST-TIME", "PROBLEM") if not any(row[head] for row in rows)]
+        rows.append(
+            {
+                "CLUSTER": name,
+                "ROWS": count,
+                "UNREADABLE": cluster["unreadable"] or "",
+                "UNLIKE-OTHERS-IN": sentences.listed(result["unlikeOthers"].get(name, []), 5),
+                "SINCE-LAST-TIME": since,
+                "PROBLEM": cluster["problem"],
+            }
+        )
+    optional = ("UNREADABLE", "UNLIKE-OTHERS-IN", "SINCE-LAST-TIME", "PROBLEM")
+    unused = [head for head in optional if not any(row[head] for row in rows)]
     blocks = [tables.of_rows(rows, unused)] if rows else []
     if result["differences"]:
         pairs = result["differences"] if wide else result["differences"][:_PAIRS]

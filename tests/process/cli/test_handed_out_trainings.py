@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import runpy
 import shutil
 from collections.abc import Callable
 from pathlib import Path
@@ -74,6 +75,12 @@ def methods(place: Path) -> Path:
     return project
 
 
+def scans(place: Path) -> Path:
+    project = example("scans")(place)
+    runpy.run_path(str(project / "make_data.py"), run_name="__main__")
+    return project
+
+
 NO_SCORES = {"auc": "the report has no auc"}
 CASES = [
     pytest.param(Case(unlike_sites("outcome"), ("--compare",)), id="logistic"),
@@ -100,6 +107,7 @@ CASES = [
     ),
     pytest.param(Case(template(template="images")), id="images", marks=WITH_TORCH),
     pytest.param(Case(example("digits-torch")), id="digits-torch", marks=WITH_TORCH),
+    pytest.param(Case(scans, ("--compare",)), id="scans", marks=WITH_TORCH),
     pytest.param(Case(methods), id="digits-methods", marks=WITH_TORCH),
     pytest.param(Case(example("clinic-lora")), id="clinic-lora-and-text", marks=WITH_TORCH),
 ]

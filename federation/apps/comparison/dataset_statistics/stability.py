@@ -48,15 +48,16 @@ Columns = Mapping[str, Sequence[grouping.Group]]
 def difference(left: Columns, right: Columns) -> Difference | None:
     """Compare two edges by all columns that both have; None without such a column."""
     common = [name for name in left if name in right and _rows(left[name]) and _rows(right[name])]
-    differences = [_of_column(name, left[name], right[name], len(common)) for name in common]
+    differences = [of_column(name, left[name], right[name], len(common)) for name in common]
     return max(
         differences, key=lambda column: (list(Verdict).index(column.verdict), column.index), default=None
     )
 
 
-def _of_column(
+def of_column(
     name: str, left: Sequence[grouping.Group], right: Sequence[grouping.Group], columns: int
 ) -> Difference:
+    """Compare one column. columns: how many are compared, since each may differ by chance."""
     value = index(left, right)
     bins = min(sum(rows > 0 for *_, rows in groups) for groups in (left, right))
     chance = chi_squared(max(bins - 1, 1), 1 - _CHANCE / columns)

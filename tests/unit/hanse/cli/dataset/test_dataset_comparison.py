@@ -15,9 +15,18 @@ def test_a_hidden_count_is_explained() -> None:
     cells = {"age": [{"name": "missing", "rows": 0}, {"name": "below 50", "rows": 40}]}
     hidden = {"thal": [{"name": "any", "rows": 40}]}
     for columns, want in ((cells, False), (cells | hidden, True)):
-        clusters = [{"name": "zurich", "rows": 40, "problem": "", "columns": columns, "files": []}]
+        clusters = [
+            {"name": "zurich", "rows": 40, "problem": "", "unreadable": 0, "columns": columns, "files": []}
+        ]
         lines = dataset_comparison.lines(
-            {"clusters": clusters, "differences": [], "sinceLastTime": [], "notCompared": {}}, wide=False
+            {
+                "clusters": clusters,
+                "differences": [],
+                "sinceLastTime": [],
+                "notCompared": {},
+                "unlikeOthers": {},
+            },
+            wide=False,
         )
         assert any("hidden: fewer than 10 rows have a value" in line for line in lines) == want
 

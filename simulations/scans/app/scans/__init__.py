@@ -1,0 +1,1 @@
+"""Segments scans with a small 3D U-Net."""
