@@ -62,7 +62,7 @@ def test_a_volume_gets_its_mask_and_affine_at_an_edge(clusters: Clusters) -> Non
 
     url = f"http://127.0.0.1:8080/v2/models/{NAME}/infer"
     command = ("exec", "-i", "-n", "hanse", f"deployment/{AT_EDGE}", "--", "python3", "-c", ASK, url)
-    printed = clusters.kubectl(edge, *command, given=base64.b64encode(scan.to_bytes()).decode())
+    printed = clusters.kubectl(edge, *command, stdin=base64.b64encode(scan.to_bytes()).decode())
     mask = nibabel.Nifti1Image.from_bytes(gzip.decompress(base64.b64decode(json.loads(printed))))
     np.testing.assert_allclose(mask.affine, real.affine)
     np.testing.assert_array_equal(mask.get_fdata(), scan.get_fdata() > scan.get_fdata().mean())
