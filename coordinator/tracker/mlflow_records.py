@@ -49,12 +49,13 @@ _FORBIDDEN: Final = re.compile(r"[^A-Za-z0-9_\-. :/]")
 _TYPES: Final = {
     "BOOL": "bool", "UINT8": "uint8", "UINT16": "uint16", "UINT32": "uint32", "UINT64": "uint64",
     "INT8": "int8", "INT16": "int16", "INT32": "int32", "INT64": "int64",
-    "FP16": "float16", "FP32": "float32", "FP64": "float64", "BYTES": "str",
+    "FP16": "float16", "FP32": "float32", "FP64": "float64", "BYTES": "str", "FILE": "bytes",
 }  # fmt: skip
 """The data types of an app's signature, with numpy's names, which MLflow uses."""
 
 _COLUMN_TYPES: Final = {
     "bool": "boolean", "str": "string", "float16": "float", "float32": "float", "float64": "double",
+    "bytes": "binary",
 }  # fmt: skip
 """MLflow's types of columns. Whole numbers are `long`."""
 
@@ -212,9 +213,11 @@ def signature(project: Mapping[str, Any]) -> dict[str, Any] | None:
         raise SignatureInvalid("[tool.hanse.signature] of pyproject.toml has no inputs; add them")
     specs = {key: _tensors(key, declared[key]) for key in ("inputs", "outputs") if declared.get(key)}
     if _are_columns(specs["inputs"]):
-        specs["inputs"] = [_column(tensor, is_input=True) for tensor in specs["inputs"]]
+        # MLflow decodes a request's base64 only for a column that is declared as binary.
+        has_file = any(tensor["tensor-spec"]["dtype"] == "bytes" for tensor in specs["inputs"])
+        specs["inputs"] = [_column(tensor, is_any=not has_file) for tensor in specs["inputs"]]
         if "outputs" in specs and _are_columns(specs["outputs"]):
-            specs["outputs"] = [_column(tensor, is_input=False) for tensor in specs["outputs"]]
+            specs["outputs"] = [_column(tensor, is_any=False) for tensor in specs["outputs"]]
     return {key: json.dumps(spec) for key, spec in specs.items()}
 
 
@@ -228,13 +231,13 @@ def _are_columns(tensors: Sequence[Mapping[str, Any]]) -> bool:
     return all(tensor["tensor-spec"]["shape"] == [-1] for tensor in tensors)
 
 
-def _column(tensor: Mapping[str, Any], *, is_input: bool) -> dict[str, Any]:
-    """All inputs are `any`, and the loader converts them.
+def _column(tensor: Mapping[str, Any], *, is_any: bool) -> dict[str, Any]:
+    """Without a file, all inputs are `any`, and the loader converts them.
 
     MLflow refuses the input 63 for a `double`. And before 3.17, it pairs values from different rows of a
     sorted data frame if only some columns are `any`.
     """
-    column_type = "any" if is_input else _COLUMN_TYPES.get(tensor["tensor-spec"]["dtype"], "long")
+    column_type = "any" if is_any else _COLUMN_TYPES.get(tensor["tensor-spec"]["dtype"], "long")
     return {"name": tensor["name"], "type": column_type, "required": True}
 
 

@@ -197,3 +197,10 @@ def test_a_model_never_requires_hanse_or_a_url() -> None:
     declared = ["Hanse[mcp]>=0.2", "hanse-tools", "own @ https://me:secret@git.example/own", "torch>=2"]
     dependencies = mlflow_records.dependencies({"project": {"dependencies": declared}})
     assert dependencies == (["hanse-tools", "torch>=2"], ["Hanse", "own"])
+
+
+def test_a_file_is_a_binary_column_of_the_signature() -> None:
+    declared = {"inputs": {"scan": "FILE", "factor": "FP64"}, "outputs": {"mask": "FILE"}}
+    signature = mlflow_records.signature({"tool": {"hanse": {"signature": declared}}})
+    types = {key: [column["type"] for column in json.loads(text)] for key, text in signature.items()}
+    assert types == {"inputs": ["binary", "double"], "outputs": ["binary"]}
