@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
+import json
 import runpy
 import shutil
 from collections.abc import Callable
@@ -16,7 +18,7 @@ from safetensors.numpy import load_file
 import hanse
 from federation.api import release
 from hanse.installed import bundled
-from tests.fakes import handouts
+from tests.fakes import handouts, studies
 from tests.process.cli.handout_steps import simulate, type_command
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -37,6 +39,15 @@ class Case:
     options: tuple[str, ...] = ()
     keep: dict[str, str] | None = None
     named: dict[str, str] = dataclasses.field(default_factory=dict)
+    is_study: bool = False
+
+    def simulate(self, place: Path, project: Path, name: str) -> dict:
+        """Return the model's card. Only the environment of the public tables has a study's packages."""
+        if not self.is_study:
+            return simulate(place, project, "--keep", name)
+        ended = studies.run(place, "hanse.cli.main", "simulate", str(project), "--pool", "--keep", name)
+        assert ended.returncode == 0, ended.stdout + ended.stderr
+        return json.loads((place / name / "card.json").read_text()) | {"results": place / name}
 
 
 def template(**options: object) -> Callable[[Path], Path]:
@@ -51,7 +62,7 @@ def example(name: str) -> Callable[[Path], Path]:
     return copy
 
 
-def unlike_sites(label: str) -> Callable[[Path], Path]:
+def unlike_sites(label: str, model: str = "sklearn") -> Callable[[Path], Path]:
     """The sites differ in their doses and their levels, so that averaged gradient steps miss the slope."""
 
     def create(place: Path) -> Path:
@@ -62,16 +73,20 @@ def unlike_sites(label: str) -> Callable[[Path], Path]:
             values = stays if label == "stay" else np.where(stays > 42, "long", "short")
             lines += [",".join(map(str, (site, *row))) for row in zip(doses, ages, values, strict=True)]
         (place / "stays.csv").write_text("\n".join(lines))
-        return hanse.new(place / "wear", partition=place / "stays.csv", by="site")
+        return hanse.new(place / "wear", partition=place / "stays.csv", by="site", template=model)
 
     return create
 
 
 def methods(place: Path) -> Path:
-    """The example has an app and no edges."""
-    project = shutil.copytree(bundled.SIMULATIONS / "digits-torch", place / "digits")
-    shutil.rmtree(project / "app")
-    shutil.copytree(bundled.SIMULATIONS / "digits-methods/app", project / "app")
+    """The example has an app and no edges. SCAFFOLD is its method that sends more than the network."""
+    source = bundled.SIMULATIONS / "digits-methods"
+    with contextlib.chdir(place):
+        runpy.run_path(str(source / "make_data.py"), run_name="__main__")
+    project = hanse.new(place / "digits", app=source / "app", partition=place / "digits.csv", label="digit")
+    training = yaml.safe_load((project / "training.yaml").read_text())
+    training["spec"]["app"]["runConfig"] = {"method": "scaffold", "num-server-rounds": 3}
+    (project / "training.yaml").write_text(yaml.safe_dump(training))
     return project
 
 
@@ -87,14 +102,16 @@ CASES = [
     pytest.param(Case(unlike_sites("stay"), keep={"metric": "r2", "mode": "Max"}), id="ridge-keep"),
     pytest.param(Case(unlike_sites("outcome"), ("--masks",)), id="logistic-masks"),
     pytest.param(Case(template(template="sklearn")), id="sklearn", marks=FULL),
-    pytest.param(Case(template(template="study")), id="study", marks=FULL),
+    pytest.param(
+        Case(template(template="study"), is_study=True), id="study", marks=[*FULL, pytest.mark.conformance]
+    ),
     pytest.param(Case(example("starter")), id="starter", marks=FULL),
     pytest.param(
         Case(example("hospitals"), keep={"metric": "loss", "mode": "Min"}), id="hospitals", marks=FULL
     ),
-    pytest.param(Case(example("sensors")), id="sensors", marks=FULL),
+    pytest.param(Case(example("sensors")), id="sensors", marks=WITH_TORCH),
     pytest.param(Case(template(template="xgboost")), id="xgboost", marks=WITH_TORCH),
-    pytest.param(Case(template(template="torch"), named=NO_SCORES), id="torch", marks=WITH_TORCH),
+    pytest.param(Case(unlike_sites("outcome", "torch"), named=NO_SCORES), id="torch", marks=WITH_TORCH),
     pytest.param(
         Case(template(template="torch"), ("--masks",), named={"model": "rounds the updates"}),
         id="torch-masks",
@@ -124,11 +141,11 @@ def test_a_handout_gives_the_simulations_model_and_figures(tmp_path: Path, case:
     app = project / training["spec"]["app"]["source"]["path"]
     if "base-model" in (app / "pyproject.toml").read_text():
         type_command(tmp_path, "app", "lock", app)
-    first = simulate(tmp_path, project, "--keep", "first")
+    first = case.simulate(tmp_path, project, "first")
 
     options = ("--purpose", "Wear", "--run", first["results"], *case.options)
     notes = " ".join(type_command(tmp_path, "handout", project, *options).split())
-    second = simulate(tmp_path, handouts.accept(project, first["examples"]), "--keep", "second")
+    second = case.simulate(tmp_path, handouts.accept(project, first["examples"]), "second")
 
     assert all(words in notes for words in case.named.values()), notes
     models = [load_file(card["results"] / "model.safetensors") for card in (first, second)]

@@ -67,6 +67,7 @@ RULE = {
         "repliesPerRound": 3,
         "metrics": "Never",
         "metricNames": ["f1"],
+        "eachRoundMetrics": ["f1"],
         "metricDecimals": 1,
         "metricRecord": "m",
         "minimumExamples": 9,
@@ -80,6 +81,7 @@ RULE = {
     },
     "schedule": {"windows": ["Tue 10:00-14:00"]},
     "approval": "Manual",
+    "approvedWith": "lab/study",
 }
 SPECS = {
     "EdgePolicy": {"publish": "Nothing", "rules": [RULE]},
