@@ -85,7 +85,7 @@ def test_an_edge_without_a_class_gains_on_the_rows_of_all(
     page = words(hanse.simulate(study, quiet=True).report())
 
     assert "predicts kind (one of 3 classes) from beak and wing, with accuracy 1.000" in page
-    assert "it is better than the own model of coast, and no cluster clearly gains or loses" in page
+    assert "it is better than the own model of coast." in page and "0 of 2 clusters gain, 0 lose" in page
     assert "coast has no evaluation row of the class swan" in page
     assert "The local-only baseline of coast never predicts the class swan" in page
     assert "pooled data 1.000" in page
