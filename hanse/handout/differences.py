@@ -13,6 +13,7 @@ from hanse.display import intervals
 from hanse.edge.datasets import proposals
 from hanse.handout import owner_rules
 from hanse.handout.simulated_runs import TABLE_TEMPLATES, Simulation
+from hanse.simulation.local import private
 
 _GRADIENT_STEPS = (
     "so the edges take gradient steps instead of Newton's method, and the model is near the pooled one only "
@@ -35,6 +36,14 @@ def list_notes(simulation: Simulation, proposal: proposals.Proposal, target: Pat
         )
     if protection.get("noise_at") and not simulation.is_private:
         yield "the simulation had private datasets, and these files have none; set spec.privacy in site.yaml"
+    if (
+        simulation.template in ("sklearn", "torch")
+        and (simulation.run / "files" / private.FOUND_COLUMNS).exists()
+    ):
+        yield (
+            "real edges do not report which columns had missing values, so when the model predicts, it only "
+            "warns of a missing value or an unknown category, and does not refuse the row"
+        )
     terms = policy.PolicyRule.model_validate(proposal.rule).release
     if terms is None:
         yield _explain_open_replies(simulation)

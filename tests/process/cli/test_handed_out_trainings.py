@@ -63,15 +63,21 @@ def example(name: str) -> Callable[[Path], Path]:
 
 
 def unlike_sites(label: str, model: str = "sklearn") -> Callable[[Path], Path]:
-    """The sites differ in their doses and their levels, so that averaged gradient steps miss the slope."""
+    """The sites differ in their doses and their levels, so that averaged gradient steps miss the slope.
+
+    Each patient has two rows, and training.yaml does not say so.
+    """
 
     def create(place: Path) -> Path:
-        draw, lines = np.random.default_rng(3), [f"site,dose,age,{label}"]
-        for site, dose, level, count in (("a", 20, 30, 250), ("b", 45, 90, 400), ("c", 30, 50, 150)):
+        draw, lines = np.random.default_rng(3), [f"site,patient_id,dose,age,{label}"]
+        for site, dose, level, count in (("a", 20, 30, 250), ("b", 45, 90, 600), ("c", 30, 50, 150)):
             doses, ages = draw.normal(dose, 5, count).round(1), draw.integers(20, 80, count)
             stays = (level - doses + 0.3 * ages + draw.normal(0, 9, count)).round(1)
             values = stays if label == "stay" else np.where(stays > 42, "long", "short")
-            lines += [",".join(map(str, (site, *row))) for row in zip(doses, ages, values, strict=True)]
+            patients = [f"{site}{number // 2}" for number in range(count)]
+            lines += [
+                ",".join(map(str, (site, *row))) for row in zip(patients, doses, ages, values, strict=True)
+            ]
         (place / "stays.csv").write_text("\n".join(lines))
         return hanse.new(place / "wear", partition=place / "stays.csv", by="site", template=model)
 
@@ -154,6 +160,10 @@ def test_a_handout_gives_the_simulations_model_and_figures(tmp_path: Path, case:
     if "model" in case.named:
         assert after["metrics"]["accuracy"] == pytest.approx(before["metrics"]["accuracy"], abs=0.15)
         return
+    if "columns" in models[0]:  # of a template for tables
+        simulated, real = (json.loads(model.pop("columns").tobytes()) for model in models)
+        assert simulated.pop("seen", None) is None or "which columns had missing values" in notes
+        assert real == simulated
     for name, values in models[0].items():
         np.testing.assert_allclose(models[1][name], values, atol=1e-6, err_msg=name)
     expected = {case.keep["metric"]} if case.keep else before.get("metrics", {}).keys() - case.named.keys()
