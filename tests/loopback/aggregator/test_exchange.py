@@ -19,6 +19,7 @@ from coordinator.aggregator.rounds import events
 from edge_agent.client import config
 from federation.api import reasons, training
 from federation.flower import host
+from federation.system.version import VERSION
 from federation.wire import limits as wire_limits
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
@@ -452,3 +453,14 @@ def test_a_late_reply_counts_in_the_next_round_if_it_is_acceptable(
         replies = federation.grid.send_and_receive(messages(model(1), both))
         (reply,) = (reply for reply in replies if reply.metadata.src_node_id == fakes.node("geneva"))
         assert reply.content["arrays"]["0"].numpy() == want  # type: ignore[union-attr]
+
+
+def test_the_grid_keeps_the_oldest_version_of_its_first_clients(federation: fakes.Federation) -> None:
+    federation.expect("zurich")
+    federation.client("zurich", adds(1))
+    federation.started()
+    assert federation.progress.client_versions == {"zurich": VERSION}
+    federation.progress.client_versions["geneva"] = ""  # a client of 0.12.0 reports none
+    assert federation.grid.oldest_client_version == "0.12.0"
+    federation.progress.client_versions["geneva"] = VERSION
+    assert (federation.grid.oldest_client_version, federation.grid.first_version) == ("0.12.0", VERSION)
