@@ -128,7 +128,7 @@ def test_an_export_gives_the_model_of_a_clean_table(export, tmp_path, start) -> 
         assert run.wait() == 0, run.diagnostics()
         model = Path(run.report["model"]["path"])
         schema = Schema.parse(next((model.parent / "files").glob("*columns*.json")).read_text())
-        assert (schema.texts, list(schema.dates)) == (
+        assert (schema.texts, schema.cycles) == (
             {"gender_concept_id": ["8507", "8532"]},
             ["admitted_at"],
         )
