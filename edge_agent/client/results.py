@@ -106,11 +106,15 @@ class Results:
             log.warning("results not kept", path=str(self._place or self._files_place), error=str(error))
         if self._place is None and not self._has_warned:
             self._warn(state)
-        if not self._has_logged_arrays and (names := [name for name in state.array_records if state[name]]):
+        if not self._has_logged_arrays:
+            self._log_arrays(state)
+
+    def _log_arrays(self, state: RecordDict) -> None:
+        """Log once that the app keeps arrays, for a simulation. Fitted values are floats, unlike indices."""
+        if types := {array.dtype for record in state.array_records.values() for array in record.values()}:
             self._has_logged_arrays = True
-            log.info(
-                "the app keeps arrays in context.state", reason=LogReason.STATE_HAS_ARRAYS, name=names[0]
-            )
+            has_floats = any("float" in name for name in types)
+            log.info("the app keeps arrays", reason=LogReason.STATE_HAS_ARRAYS, has_floats=has_floats)
 
     def _warn(self, state: RecordDict) -> None:
         """Log that the app leaves results, which are removed."""

@@ -349,11 +349,12 @@ def removed_at_edges(directory: Path) -> list[str]:
     ]
 
 
-def has_kept_arrays(directory: Path) -> bool:
+def has_kept_arrays(directory: Path, *, of_floats: bool = False) -> bool:
     """Whether the app has left arrays in `context.state` at any edge of a simulation."""
     for log in (directory / LOGS).glob("*.client.log"):
         with log.open("rb") as lines:
-            if any(log_reasons.select(lines, LogReason.STATE_HAS_ARRAYS)):
+            entries = log_reasons.select(lines, LogReason.STATE_HAS_ARRAYS)
+            if any(entry.get("has_floats") or not of_floats for entry in entries):
                 return True
     return False
 

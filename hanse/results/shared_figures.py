@@ -24,7 +24,9 @@ def describe_decline(run: Record, from_empty_state: Mapping[str, round_history.R
     """
     with_state = run.evaluations
     names = {name for reply in from_empty_state.values() for name in reply.metrics}
-    for metric in app_metrics.shown(sorted(names), run.training.deciding_metric):
+    # Any other metric may be a duration or a counter, so it counts only if there is no measure of quality.
+    of_quality = [name for name in names if run.training.direction(name).is_known]
+    for metric in app_metrics.shown(sorted(of_quality or names), run.training.deciding_metric):
         edges = [
             name
             for name, reply in from_empty_state.items()

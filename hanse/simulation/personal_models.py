@@ -76,7 +76,8 @@ async def measure_shared(
             )
         except SimulationError as error:
             return {"doubt": f"{failure} ({error})"}
-        measured, has_fitted = _read_evaluation(place / "run"), outcomes.has_kept_arrays(place / "run")
+        measured = _read_evaluation(place / "run")
+        has_fitted = outcomes.has_kept_arrays(place / "run", of_floats=True)
     replies = {
         name: reply for name, reply in measured.clusters.items() if reply.outcome == round_history.REPORTED
     }

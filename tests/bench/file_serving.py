@@ -9,6 +9,7 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import Any
 
 from tests.bench import figures, parts
 
@@ -63,22 +64,22 @@ def _read_peak_bytes(pid: int) -> int:
 def _send(address: str, scan: Path, mask: Path) -> float:
     """curl's --data-binary would first read the whole file into memory."""
     began = time.monotonic()
-    command = ["curl", "-sSf", "--noproxy", "*", "-X", "POST", "-T", scan, "-o", mask]
+    command = ["curl", "-sSf", "--noproxy", "*", "-X", "POST", "-T", str(scan), "-o", str(mask)]
     subprocess.run([*command, f"http://{address}/v2/models/m/infer"], check=True)
     return time.monotonic() - began
 
 
 def _compare(scan: Path) -> dict[str, tuple[float, int]]:
     """Return each server's median seconds and the growth of its peak memory. Their requests take turns."""
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
+    pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "text": True}
     with (
         subprocess.Popen([sys.executable, "-c", _SERVER, "plain"], **pipes) as plain,
         subprocess.Popen([sys.executable, "-c", _SERVER, "hanse"], **pipes) as hanse,
     ):
         servers = {"plain": plain, "hanse": hanse}
-        addresses = {name: process.stdout.readline().strip() for name, process in servers.items()}
+        addresses = {name: next(process.stdout or iter(())).strip() for name, process in servers.items()}
         idle_bytes = {name: _read_peak_bytes(process.pid) for name, process in servers.items()}
-        seconds = {name: [] for name in servers}
+        seconds: dict[str, list[float]] = {name: [] for name in servers}
         for _ in range(_REQUESTS):
             for name, address in addresses.items():
                 seconds[name].append(_send(address, scan, scan.with_name(name)))

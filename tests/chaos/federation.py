@@ -272,7 +272,7 @@ class RunProcesses:
         if seen == self.restarts["training"] < MOST_RETRIES:
             self.restarts["training"] += 1
             self.edit(f"spec.retry={self.restarts['training']}")
-        return self.restarts["training"] > self.status.get("retry", 0)
+        return self.restarts["training"] > int(self.status.get("retry", 0))
 
     async def _start_again(self, role: str, name: str) -> None:
         if self._final.is_set():  # a hub of processes would start the training again

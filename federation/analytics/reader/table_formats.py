@@ -202,10 +202,10 @@ def rows(path: Path, how: Layout) -> Iterator[Row]:
     with _parquet(path, how.title) as (batches, types):
         positions, numbers = _data_columns(batches), itertools.count(1)
         for batch in batches:
-            for values in zip(
+            for row_texts in zip(
                 *(_texts(batch.column(position), types) for position in positions), strict=True
             ):
-                yield next(numbers), list(values)
+                yield next(numbers), list(row_texts)
 
 
 # ---- Parquet -----------------------------------------------------------------------------------------------

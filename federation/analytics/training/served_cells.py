@@ -144,7 +144,7 @@ class CellReader:
         columns = {name: self._parse(name, column) for name, column in written.items()}
 
         def scan(names: Collection[str]) -> Iterator[dict[str, list[str]]]:
-            yield {name: written[name].texts for name in names}
+            yield {name: list(written[name].texts) for name in names}
 
         peers = [name for name in columns if name in self._schema.numbers]
         whole = whole_columns.WholeColumns(",", scan, peers, self.measures & columns.keys())

@@ -1,7 +1,7 @@
 """Moves the old lines of an edge's audit log into a directory.
 
 The directory has the layout of a log, so every `hanse audit` command reads it. Its head is written last, and
-the edge removes nothing before that head is on the disk. So an interrupted command can simply be repeated.
+the edge removes nothing before that head is on the disk. So an interrupted command loses nothing.
 """
 
 from __future__ import annotations

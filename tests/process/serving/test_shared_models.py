@@ -81,8 +81,11 @@ def test_a_model_that_needs_the_edges_offsets_is_served_only_after_the_apps_choi
     assert running.complete(tmp_path, "predict", "again", "new.csv").stdout == scored.stdout
 
 
-def test_state_that_only_the_training_reads_changes_nothing(tmp_path: Path) -> None:
-    assert "not served" not in simulate(tmp_path, "0")
+@pytest.mark.parametrize(
+    "offset", ["0", "0 * len(context.state.setdefault('split', ArrayRecord([np.arange(3)])))"]
+)
+def test_state_that_no_figure_depends_on_changes_nothing(tmp_path: Path, offset: str) -> None:
+    assert "not served" not in simulate(tmp_path, offset)
     scored = running.complete(tmp_path, "predict", "run", "new.csv")
     assert scored.process.returncode == 0 and "state" not in scored.stderr
 

@@ -55,7 +55,7 @@ def test_what_is_removed_is_named_in_the_log(tmp_path: Path) -> None:
             left.save(RecordDict({"head": ArrayRecord([np.zeros(1)])}))
     assert [path.name for path in tmp_path.iterdir()] == ["scores.csv"]
     line, of_arrays = lines
-    assert (of_arrays["reason"], of_arrays["name"]) == ("StateHasArrays", "head")
+    assert (of_arrays["reason"], of_arrays["has_floats"]) == ("StateHasArrays", True)
     assert (line["reason"], line["count"], line["name"]) == ("ResultsRemoved", 2, "scores.csv")
 
 

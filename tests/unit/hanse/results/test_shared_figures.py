@@ -36,3 +36,10 @@ def test_a_decline_depends_on_the_metrics_direction(
     assert (
         bool(shared_figures.describe_decline(Record(Training({}), directory=tmp_path), measured)) == is_worse
     )
+
+
+def test_a_duration_does_not_count_beside_a_measure_of_quality(tmp_path: Path) -> None:
+    replies = {"ulm": {"outcome": REPORTED, "metrics": {"mae": 1, "eval_time": 1}}}
+    (tmp_path / "card.json").write_text(json.dumps({"kept_metrics": {"Evaluate": {"clusters": replies}}}))
+    measured = {"ulm": Reply(REPORTED, metrics={"mae": 1, "eval_time": 2})}
+    assert not shared_figures.describe_decline(Record(Training({}), directory=tmp_path), measured)
