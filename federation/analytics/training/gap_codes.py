@@ -40,20 +40,21 @@ def find(numbers: cells.Floats, persons: Persons) -> float | None:
                 continue
             # The other end may have a code too, which would hide this one.
             end = -1 if len(ordered) - size > _MOST_LEVELS else None
-            is_far = _is_far(ordered[size - 1], code, ordered[size:end], counts[size:end])
+            is_far = _is_far(ordered[:size], code, ordered[size:end], counts[size:end])
             if is_far and persons[numbers == code].are_enough:
                 return code
     return None
 
 
-def _is_far(nearest: float, code: float, others: cells.Floats, counts: cells.Indices) -> bool:
+def _is_far(group: cells.Floats, code: float, others: cells.Floats, counts: cells.Indices) -> bool:
     """Whether a value lies too far from the others to be a measurement.
 
     Args:
-        nearest: The code, or its neighbor that is nearest to the others.
+        group: The code with its neighbors. The last one is nearest to the others.
         others: The other different values, the nearest first.
         counts: How many rows have each of them.
     """
+    nearest = group[-1]
     distance, extent = abs(others[0] - nearest), abs(others[-1] - others[0])
     is_usual = bool(_USUAL_CODE.fullmatch(cells.category(code)))
     if len(others) < _MOST_LEVELS:  # 99 beside the grades 1 to 5, but not 9 beside 0 and 4
@@ -63,7 +64,8 @@ def _is_far(nearest: float, code: float, others: cells.Floats, counts: cells.Ind
         return bool(distance > max(spread / 2, _FAR_STEPS * np.median(np.abs(np.diff(others)))))
     if is_usual:
         return bool(distance > _FAR_SPREADS * spread)
-    return bool(distance > _FAR_EXTENTS * extent)
+    # Several unusual values side by side are a series of their own, as among the numbers of hospitals.
+    return len(group) == 1 and bool(distance > _FAR_EXTENTS * extent)
 
 
 def describe(codes: Mapping[str, float], settings: table_settings.Settings) -> str:
