@@ -73,7 +73,7 @@ def _refuse(problem: str) -> dict[str, Any]:
 def _read_facts(case: Path, describe: Describe) -> dict[str, object] | None:
     try:
         return {str(name): _to_cell(value) for name, value in describe(case).items()}
-    except Exception as error:  # a library may raise anything for a damaged file
+    except (Exception, SystemExit) as error:  # a library may raise anything for a damaged file
         _log.warning("case not readable", path=str(case), error=f"{type(error).__name__}: {error}")
         return None
 

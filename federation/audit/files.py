@@ -9,11 +9,8 @@ audit.key.next             its successor, only while it is being replaced
 
 from __future__ import annotations
 
-import codecs
-import contextlib
 import dataclasses
 import fcntl
-import io
 import json
 import os
 import pathlib
@@ -92,15 +89,7 @@ def segment_name(first_sequence: int) -> str:
 def lines(paths: Iterable[pathlib.Path]) -> Iterator[bytes]:
     """Yield the files' lines with their line breaks. An overlong line comes in parts. Raises: OSError."""
     for path in paths:  # one at a time, because a log can have more files than a process may open
-        with contextlib.ExitStack() as stack:
-            file = stack.enter_context(path.open("rb"))
-            # A shell may have saved an exported log with a byte order mark.
-            is_wide = file.peek(2)[:2] in (codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)
-            text = stack.enter_context(
-                io.TextIOWrapper(file, "utf-16", "replace")
-                if is_wide
-                else io.TextIOWrapper(file, "utf-8-sig", "surrogateescape")
-            )
+        with path.open(encoding="utf-8-sig", errors="surrogateescape") as text:
             while line := text.readline(events.MAXIMUM_LINE_BYTES):
                 if line.strip():
                     yield line.encode(errors="surrogateescape")

@@ -151,6 +151,8 @@ class Predictor:
             outputs = self.call(inputs, directory=directory) if self._takes_directory else self.call(inputs)
         except ValueError as error:
             raise protocol.InvalidRequest(str(error) or "the model cannot use these values") from error
+        except SystemExit as error:  # as a wrapped command does for a bad file
+            raise RuntimeError(f"the predictor called exit({error.code})") from error
         except OverflowError as error:
             raise protocol.InvalidRequest("a value is too large for the model") from error
         except Exception as error:

@@ -203,9 +203,9 @@ def read(
     identifier = content.get("id", "")
     if not isinstance(identifier, str):
         raise InvalidRequest("id must be a string")
-    _check_rows((rows for values in tensors.values() for rows in values.shape[:1]), inputs)
     request = Request(tensors)
-    if table is not None:
+    if table is not None:  # any other model gets only the values that the body has
+        _check_rows((rows for values in tensors.values() for rows in values.shape[:1]), inputs)
         request = read_cells(respell(tensors, list_spellings(inputs), skipped), inputs, optional, table)
     outputs = _wanted(content, is_binary)
     return dataclasses.replace(request, identifier=identifier, outputs=outputs, is_binary=is_binary)

@@ -325,7 +325,7 @@ class ModelServer:
                 dict(request.query),
                 json_length,
                 is_raw=model.predictor.file_input is not None and not is_protocol,
-                wants_json=request.headers.get(hdrs.ACCEPT) == "application/json",
+                wants_json=request.headers.get(hdrs.ACCEPT, "").startswith("application/json"),
             )
             answered = await self._run_in_turn(functools.partial(answer, upload))
             if isinstance(answered, protocol.Body):

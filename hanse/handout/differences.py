@@ -108,6 +108,11 @@ def _describe_updates(simulation: Simulation) -> Iterator[str]:
         f"the hub weights each edge's {averages} by its owner's declared number of examples, and not by the "
         "app's num-examples; the model is the simulation's if each owner declares the rows that train"
     )
+    if simulation.plan.training.spec.model.keep and not simulation.template:
+        yield (
+            "those weights also apply to the evaluations, so spec.model.keep may choose another round than "
+            "in the simulation, unless each edge evaluates on the same share of its rows"
+        )
 
 
 def _describe_metrics(simulation: Simulation, terms: release.Release) -> Iterator[str]:

@@ -23,7 +23,7 @@ from federation.analytics.training.schema import Schema
 from federation.api import client_settings, meta, noiseless_fields, validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
-from hanse.apps import packing, signature_files, stray_files
+from hanse.apps import case_apps, packing, signature_files, stray_files
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
 from hanse.handout import differences, numbering, owner_rules, simulated_runs
@@ -146,6 +146,11 @@ def write(
         .without_weakening()
         for name in clusters
     }
+    if compares and case_apps.read(plan.app_directory):
+        notes.append(
+            "these files do not allow `hanse datasets compare --project`, because it runs the app's own "
+            "function without an egress policy; each owner needs a separate rule for that"
+        )
     if compares:
         by_cluster = {
             name: dataclasses.replace(by_cluster[name], compares_datasets=True) for name in clusters

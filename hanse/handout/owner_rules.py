@@ -12,6 +12,7 @@ from federation.analytics.disclosure import training as disclosure
 from federation.analytics.training import model_metrics, newton
 from federation.api import comparisons, policy, release, sentences
 from federation.models import app_metrics
+from hanse.display import intervals
 from hanse.handout.simulated_runs import TABLE_TEMPLATES, Simulation
 from hanse.session.errors import Refused
 from hanse.simulation.local import reviewed_apps, scenario
@@ -156,7 +157,10 @@ def _list_kept_metrics(simulation: Simulation, metric: str, names: set[str], *, 
             "last model; set spec.model.keep.metric to loss, and simulate again"
         )
     early = {metric}
-    if metric not in reported and metric in of_clients:  # the ServerApp computes it from the others
+    is_pooled = simulation.template in TABLE_TEMPLATES and not intervals.is_average(metric)
+    if (
+        is_pooled or metric not in reported
+    ) and metric in of_clients:  # the ServerApp computes it from others
         early |= {name for name in reported if not name.startswith(_PAIRED_SUMS)}
     # The gate replaces num-examples, so these counts weight the edges' values.
     early |= names & {app_metrics.ROWS, app_metrics.CASES + metric, "hanse.tokens"}

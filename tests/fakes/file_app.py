@@ -22,6 +22,8 @@ class Segmenter:
         mask.write_bytes(content[::-1])
         if content.startswith(b"torn"):
             raise EOFError(f"{scan} ends early")
+        if content.startswith(b"exit"):
+            raise SystemExit(3)
         if content.startswith(b"/"):
             mask = content.decode()
         volume = len(content) * inputs.get("factor", 1.0)

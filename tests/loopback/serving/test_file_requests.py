@@ -105,6 +105,7 @@ async def test_each_refusal_has_its_cause_and_leaves_no_file(tmp_path: Path, tem
     requests = [
         ("infer", {"data": b""}, 400, "the file is empty"),
         ("infer", {"data": b"torn"}, 500, "failed with EOFError"),
+        ("infer", {"data": b"exit"}, 500, "failed with RuntimeError"),
         ("infer", {"data": bytes(secret)}, 500, "failed with InvalidAnswer"),
         ("infer?extension=../x.dcm", {"data": b"a"}, 400, "end in .nii.gz, .nii"),
         ("infer?faktor=2", {"data": b"a"}, 400, "no input faktor"),
@@ -189,6 +190,14 @@ async def test_a_stopping_server_finishes_an_upload_and_its_prediction(temporary
         may_end.set()
         assert await (await asking).read() == b"cba"
         await stopping
+
+
+def test_a_long_signal_is_no_table_with_too_many_rows() -> None:
+    samples = 1_500_000
+    request = as_tensors(({"name": "ecg", "datatype": "FP32", "shape": [samples]}, bytes(4 * samples)))
+    body = protocol.Body(request["data"], int(request["headers"][protocol.JSON_LENGTH]))
+    predictor = load(lambda inputs: inputs, inputs={"ecg": "FP32"}).predictor
+    assert predictor.read(body).inputs["ecg"].size == samples
 
 
 def test_a_server_with_steps_refuses_files() -> None:

@@ -105,7 +105,9 @@ def scans(place: Path) -> Path:
 NO_SCORES = {"auc": "the report has no auc"}
 CASES = [
     pytest.param(Case(unlike_sites("outcome"), ("--compare",)), id="logistic"),
-    pytest.param(Case(unlike_sites("stay"), keep={"metric": "r2", "mode": "Max"}), id="ridge-keep"),
+    pytest.param(
+        Case(unlike_sites("stay"), ("--compare",), keep={"metric": "r2", "mode": "Max"}), id="ridge-keep"
+    ),
     pytest.param(Case(unlike_sites("outcome"), ("--masks",)), id="logistic-masks"),
     pytest.param(Case(template(template="sklearn")), id="sklearn", marks=FULL),
     pytest.param(

@@ -72,7 +72,7 @@ def test_a_changed_line_is_named_with_its_edge():
     assert "has damaged lines" in audit("show run").stderr
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
 def test_an_exported_log_is_verified_against_an_earlier_head(encoding):
     head = json.loads(audit(f"verify {LOG} -o json").stdout)["logs"][0]["head"]
     lines = audit(f"show {LOG} -o json").stdout.splitlines()
