@@ -177,6 +177,8 @@ class Partition:
 
     def _choose_time(self) -> None:
         columns = dict(zip(self._layout.header, self._content.columns, strict=True))
+        if self.person and time_columns.belongs_to_persons(columns[self.label], columns[self.person]):
+            return
         for name in (self.label, self.by, self.person):
             columns.pop(name, None)
         self.time = time_columns.choose(columns, self._owners)

@@ -35,7 +35,7 @@ MAXIMUM_WORKBOOK_BYTES: Final = 256 << 20
 """Unpacked. A workbook is read into memory as a whole."""
 SAVE_AS_UTF8: Final = (
     'save it as "CSV UTF-8", or convert it from its encoding, as in '
-    "`iconv -f WINDOWS-1250 -t UTF-8 OLD.csv > NEW.csv`"
+    "`iconv -f WINDOWS-1252 -t UTF-8 OLD.csv > NEW.csv` (Western Europe; Central Europe has WINDOWS-1250)"
 )
 _BLOCK_BYTES: Final = 1 << 20
 _BAD_BYTE: Final = re.compile("[\udc80-\udcff]")

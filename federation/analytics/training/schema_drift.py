@@ -21,6 +21,8 @@ FAR_FACTOR: Final = 8
 """Or if its spread is so many times larger or smaller."""
 _LEAST_ROWS: Final = 20
 """Fewer rows say little about a spread."""
+_CERTAIN_ERRORS: Final = 3
+"""A mean within so many standard errors of another may come from a few large values, as costs have them."""
 _NAMED: Final = 3
 _MAP_THEM: Final = "If some mean the same, map them with values in training.yaml."
 _CURRENCIES: Final = {"€": "eur", "£": "gbp", "$": "usd"}
@@ -92,10 +94,12 @@ def about_categories(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]
     return [f"{name} has {spelled}. {_MAP_THEM}"]
 
 
-def list_signs(parts: Iterable[ColumnSummary]) -> str:
-    """Return the signs such as % and $ that fit a column's cells or its row of units."""
+def list_signs(name: str, parts: Iterable[ColumnSummary]) -> str:
+    """Return the signs such as % and $ that fit a column's name, its cells or its row of units."""
     units = " ".join(unit for part in parts for unit in (part.unit, *part.stated_units)).casefold()
-    return "".join(sign for sign in notation.SIGNS if sign in units or _CURRENCIES.get(sign, sign) in units)
+    return "".join(
+        sign for sign in notation.SIGNS if sign in name + units or _CURRENCIES.get(sign, sign) in units
+    )
 
 
 def about_units(parts: Mapping[Any, ColumnSummary]) -> str:
@@ -158,7 +162,11 @@ def _about_scales(parts: Mapping[str, ColumnSummary]) -> str:
     middle = by_spread[(len(by_spread) - 1) // 2]
     for small, large in ((by_spread[0], middle), (middle, by_spread[-1])):
         first, second = moments[small], moments[large]
-        if second.spread >= FAR_FACTOR * first.spread and abs(second.mean) >= FAR_FACTOR * abs(first.mean):
+        if (
+            second.spread >= FAR_FACTOR * first.spread
+            and abs(second.mean) >= FAR_FACTOR * abs(first.mean)
+            and abs(second.mean - first.mean) > _CERTAIN_ERRORS * second.spread / math.sqrt(second.count)
+        ):
             return by_value({small: _scale(first), large: _scale(second)})
     return ""
 

@@ -123,7 +123,7 @@ def _list_seen_cells(schema: Schema, by_column: Mapping[str, _Parts]) -> SeenCel
             seen.without_gaps.append(name)
         if name in schema.texts and not has_unnamed:
             seen.closed.append(name)
-        if name in schema.numbers and (signs := schema_drift.list_signs(parts)):
+        if name in schema.numbers and (signs := schema_drift.list_signs(name, parts)):
             seen.signs[name] = signs
     return seen
 

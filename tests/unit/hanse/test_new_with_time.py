@@ -1,6 +1,7 @@
 """`hanse new --time`, and what it says about times without that option."""
 
 import csv
+import shutil
 from pathlib import Path
 
 import pytest
@@ -68,6 +69,15 @@ def test_a_second_date_leaves_the_choice_to_the_user_unless_it_is_a_birthday(
     lines = [f"{other},{header}", *(f"{1900 + number}-01-30,{row}" for number, row in enumerate(rows))]
     (tmp_path / "t.csv").write_text("\n".join(lines))
     assert create(tmp_path / "t.csv", label="load")[1].get("time") == time
+
+
+def test_a_label_that_each_person_repeats_keeps_the_split_by_person(tmp_path: Path) -> None:
+    rows = (f"P{row % 40},{row * 7 % 61}.5,{row % 40 % 3},{stamp}" for row, stamp in enumerate(STAMPS))
+    (tmp_path / "t.csv").write_text("\n".join(["patient_id,load,outcome,taken", *rows]))
+    _, config, _ = create(tmp_path / "t.csv", label="outcome", person="patient_id")
+    assert config["person"] == "patient_id" and not config.get("time")
+    shutil.rmtree(tmp_path / "project")
+    assert create(tmp_path / "t.csv", label="load", person="patient_id")[1]["time"] == "taken"
 
 
 def test_a_table_without_times_gets_no_suggestion(tmp_path: Path) -> None:

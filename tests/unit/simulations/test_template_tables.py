@@ -317,6 +317,17 @@ def test_a_flag_that_is_rare_at_one_edge_has_no_other_unit(tmp_path: Path) -> No
     assert "smokes" in Study(tmp_path).schema.numbers
 
 
+def test_a_few_large_costs_are_no_other_unit(tmp_path: Path) -> None:
+    write(tmp_path / "north/a.csv", {"cost": [0] * 90 + list(range(100, 110))}, rows=100)
+    write(tmp_path / "south/a.csv", {"cost": [0] * 90 + list(range(100, 108)) + [9000, 20000]}, rows=100)
+    assert "cost" in Study(tmp_path).schema.numbers
+
+
+def test_a_sign_in_a_column_name_is_one_that_the_training_has_seen(tmp_path: Path) -> None:
+    write_edges(tmp_path, {"humidity (%)": glucose(0), "load": glucose(2)}, {})
+    assert Study(tmp_path).schema.seen.signs == {"humidity (%)": "%"}
+
+
 def test_clock_times_and_diagnoses_are_no_ids(tmp_path: Path) -> None:
     draw = np.random.default_rng(0)
     heights = draw.integers(150, 200, 24)
