@@ -42,10 +42,11 @@ NEW = {
 @pytest.mark.parametrize("name", NEW)
 def test_an_argument_of_new_acts_like_its_option(tmp_path: Path, name: str) -> None:
     rows = (
-        f"{n // 2},2026-01-{n // 20 + 1:02},{20 + n * 7 % 60},{'fm'[n % 2]},{int(n % 3 == 0)}"
+        f"{n // 2},2026-01-{n // 20 + 1:02},2026-03-{n % 28 + 1:02},"
+        f"{20 + n * 7 % 60},{'fm'[n % 2]},{int(n % 3 == 0)}"
         for n in range(480)
     )
-    (tmp_path / "rows.csv").write_text("\n".join(["patient,day,age,sex,ill", *rows]))
+    (tmp_path / "rows.csv").write_text("\n".join(["patient,day,billed,age,sex,ill", *rows]))
     others, value = NEW[name]
     others = {"partition": "rows.csv", "edges": 3, **others}
     arguments = others | {name: value}
