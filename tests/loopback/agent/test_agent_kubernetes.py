@@ -339,9 +339,9 @@ async def test_a_status_keeps_the_end_of_an_audit_log_that_was_cut(
         assert head is not None
         await cluster.until("EdgePolicy", lambda policy: audit_of(policy).get("head") == head.digest)
     shutil.copytree(agent.tmp_path / "shorter", state, dirs_exist_ok=True)
-    await agent_pod(cluster, agent)  # it has no claim, which changes the status
+    await agent_pod(cluster, agent, has_claim=False)  # that changes the status
     async with agent.working():
-        policy = await cluster.until("EdgePolicy", lambda policy: "are lost" in audit_of(policy)["storage"])
+        policy = await cluster.until("EdgePolicy", lambda policy: "wait until" in audit_of(policy)["storage"])
     assert audit_of(policy)["head"] == head.digest
 
 
@@ -388,7 +388,7 @@ async def test_the_owner_reads_that_the_hub_was_installed_anew(
 AGENT_POD = "hanse-agent-1"
 
 
-async def agent_pod(cluster: Cluster, agent: Agent, **annotations: str) -> None:
+async def agent_pod(cluster: Cluster, agent: Agent, *, has_claim: bool = True, **annotations: str) -> None:
     agent.kubernetes = agent.kubernetes.model_copy(update={"pod": AGENT_POD})
     mount = {"name": "gate-claim", "mountPath": "/var/lib/hanse-gate/claim"}
     await cluster.api.apply(
@@ -399,7 +399,9 @@ async def agent_pod(cluster: Cluster, agent: Agent, **annotations: str) -> None:
             "spec": {
                 "containers": [{"name": "agent", "image": "agent:1", "volumeMounts": [mount]}],
                 "volumes": [{"name": "gate-claim", "persistentVolumeClaim": {"claimName": "hanse-gate"}}],
-            },
+            }
+            if has_claim
+            else {"containers": [{"name": "agent", "image": "agent:1"}]},
         }
     )
 
