@@ -46,6 +46,7 @@ CATALOGUE: Mapping[str, str] = MappingProxyType(
         "message": "why, as a sentence for people",
         "detail": "what else is known, e.g. the other side's sentence",
         "records": "names of the records that an app must list in `sends`",
+        "has_floats": "whether an array in the app's state has floats",
         "empty_parts": "number of a private dataset's parts that have no person",
         "code": "name of a gRPC status code",
         "error": "text of the error that was met",

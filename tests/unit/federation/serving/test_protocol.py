@@ -214,11 +214,14 @@ def test_a_typed_text_without_one_meaning_is_refused(typed: str) -> None:
 @pytest.mark.parametrize("form", ["rows", "values", "tensors"])
 def test_each_form_of_request_has_a_limit_of_rows_times_inputs(form: str) -> None:
     inputs = [protocol.Tensor(f"x{number}", "FP64") for number in range(1024)]
+    # Only a model of a table fills in the tensors that a request omits.
+    table = protocol.TableCells(frozenset(), lambda cells: (dict(cells), [])) if form == "tensors" else None
 
     def read(rows: int) -> protocol.Request:
         tensor = {"name": "x0", "datatype": "FP64", "shape": [rows], "data": [1] * rows}
         body = {"rows": [{"x0": 1}] * rows, "values": {"x0": [1] * rows}, "tensors": {"inputs": [tensor]}}
-        return protocol.read(json.dumps(body[form]).encode(), None, inputs, frozenset(x.name for x in inputs))
+        optional = frozenset(x.name for x in inputs)
+        return protocol.read(json.dumps(body[form]).encode(), None, inputs, optional, table)
 
     assert len(read(1024).inputs["x0"]) == 1024
     with pytest.raises(protocol.InvalidRequest, match="at most 1024 rows in a request"):

@@ -47,12 +47,16 @@ def test_the_line_is_counted_through_a_long_packed_file(tmp_path: Path) -> None:
         read_towns(tmp_path)
 
 
-def test_the_advised_command_converts_the_file(tmp_path: Path) -> None:
-    (tmp_path / "OLD.csv").write_bytes("town,ill\nŁódź,1\nKőszeg,0\n".encode("cp1250"))
-    with pytest.raises(row_reader.Unreadable) as refusal:
+@pytest.mark.parametrize(
+    ("encoding", "towns"), [("WINDOWS-1252", ["Liège", "Tromsø"]), ("WINDOWS-1250", ["Łódź", "Kőszeg"])]
+)
+def test_the_advised_command_converts_the_file(tmp_path: Path, encoding: str, towns: list[str]) -> None:
+    (tmp_path / "OLD.csv").write_bytes(f"town,ill\n{towns[0]},1\n{towns[1]},0\n".encode(encoding))
+    with pytest.raises(row_reader.Unreadable, match=encoding) as refusal:
         read_towns(tmp_path / "OLD.csv")
-    subprocess.run(["sh", "-c", str(refusal.value).split("`")[1]], cwd=tmp_path, check=True)
-    assert read_towns(tmp_path / "NEW.csv") == ["Łódź", "Kőszeg"]
+    command = str(refusal.value).split("`")[1].replace("WINDOWS-1252", encoding)
+    subprocess.run(["sh", "-c", command], cwd=tmp_path, check=True)
+    assert read_towns(tmp_path / "NEW.csv") == towns
 
 
 @pytest.mark.parametrize(
