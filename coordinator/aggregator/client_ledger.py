@@ -164,13 +164,13 @@ class ClientLedger:
         record, misfits = self._record(node), []
         states_before = dict(record.states)
         for part, mark in {mark.part: mark for mark in marks if mark.part in state_marks.PARTS}.items():
-            found, after = (text[: limits.MAX_ID_CHARACTERS] for text in (mark.before, mark.after))
+            before, after = (text[: limits.MAX_ID_CHARACTERS] for text in (mark.before, mark.after))
             expected = record.states.get(part, "")
-            kind = state_losses.compare(found, expected, answered, self._ids.is_recorded)
-            if kind is not None and record.reported.get(part) != found:
+            kind = state_losses.compare(before, expected, answered, self._ids.is_recorded)
+            if kind is not None and record.reported.get(part) != before:
                 misfits.append((part, kind))
             if kind is state_losses.Kind.LATER:  # each further reply has this mark, until the state changes
-                record.reported = record.reported | {part: found}
+                record.reported = record.reported | {part: before}
             if (after or expected) and not self._is_after(expected, answered):
                 record.states = record.states | {part: after}
         if misfits or record.states != states_before:

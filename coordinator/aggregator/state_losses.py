@@ -44,22 +44,22 @@ class Loss:
         return cards.StateLoss(cluster=self.cluster, round=self.round, part=self.part, kind=self.kind)
 
 
-def compare(found: str, expected: str, answered: str, is_recorded: Callable[[str], bool]) -> Kind | None:
+def compare(before: str, expected: str, answered: str, is_recorded: Callable[[str], bool]) -> Kind | None:
     """Return what is wrong with the state from which a client has answered a message.
 
-    found: the message after which that state had last changed; empty if it never has.
+    before: the message after which that state had last changed; empty if it never has.
     expected: the same, according to the client's last reply.
     """
-    if found and (not is_recorded(found) or outbox.is_same_message(found, answered)):
+    if before and (not is_recorded(before) or outbox.is_same_message(before, answered)):
         return Kind.LATER
     if not is_recorded(expected):  # it is empty, or was discarded
         return None
     if outbox.number_of(expected) >= outbox.number_of(answered):
         return None  # the reply is sent again, after a later one was seen
-    if not found:
+    if not before:
         return Kind.LOST
     # It may be newer than expected, after a message whose reply was no longer needed.
-    return Kind.OLDER if outbox.number_of(found) < outbox.number_of(expected) else None
+    return Kind.OLDER if outbox.number_of(before) < outbox.number_of(expected) else None
 
 
 def list_fatal_kinds(spec: training.FederatedTrainingSpec, *, stops_by_default: bool) -> frozenset[Kind]:
@@ -101,10 +101,10 @@ def describe(losses: Iterable[Loss]) -> str:
         groups[loss.round, loss.part, loss.kind].append(loss.cluster)
     texts = []
     for (number, part, kind), clusters in list(groups.items())[:_NAMED_GROUPS]:
-        what = _WHAT[kind].format(clusters=sentences.listed(clusters), part=part)
+        clause = _WHAT[kind].format(clusters=sentences.listed(clusters), part=part)
         if part == JOURNAL:
-            what = f"the journal lacked work that {sentences.listed(clusters)} had done, so it is repeated"
-        texts.append(f"In round {number}, {what}.")
+            clause = f"the journal lacked work that {sentences.listed(clusters)} had done, so it is repeated"
+        texts.append(f"In round {number}, {clause}.")
     if len(groups) > _NAMED_GROUPS:
         texts.append("The model's card lists more.")
     if any(part != JOURNAL for _, part, _ in groups):

@@ -232,8 +232,8 @@ class ScriptState:
             if large_values.compute_digests(variables.get(name), self._is_holder) != digest:
                 del self._large[name]
                 self._lost.add(name)
-        known = self._changed | self._lost | self._large.keys()
-        for name in (variables.keys() | self._at_start.keys()) - known:
+        classified = self._changed | self._lost | self._large.keys()
+        for name in (variables.keys() | self._at_start.keys()) - classified:
             now = self._fingerprint(variables[name]) if name in variables else None
             if now is None or now != self._at_start.get(name) or name in self._unrepeatable:
                 self._changed.add(name)
