@@ -35,7 +35,7 @@ from federation.analytics.reader import (
     table_formats,
     times,
 )
-from federation.analytics.training import schema_inference, summaries, tasks
+from federation.analytics.training import schema_inference, splits, summaries, tasks
 from federation.api import sentences
 from hanse.partitions import parquet_files, schemes, time_columns
 from hanse.session.errors import SimulationError
@@ -177,7 +177,7 @@ class Partition:
 
     def _choose_time(self) -> None:
         columns = dict(zip(self._layout.header, self._content.columns, strict=True))
-        if self.person and time_columns.belongs_to_persons(columns[self.label], columns[self.person]):
+        if self.person and splits.belongs_to_persons(columns[self.label], columns[self.person]):
             return
         for name in (self.label, self.by, self.person):
             columns.pop(name, None)

@@ -48,14 +48,6 @@ def choose(columns: Mapping[str, cells.Column], owners: schemes.Indices) -> str:
     return name if all(map(_has_later_rows, by_edge)) else ""
 
 
-def belongs_to_persons(label: cells.Column, ids: cells.Column) -> bool:
-    """Whether each person's rows repeat one label, so that their earlier rows give away their later ones."""
-    is_known = ~(label.is_gap | ids.is_gap)
-    persons, labels = ids[is_known].category_indices(), label[is_known].category_indices()
-    count = len(np.unique(persons))
-    return count < len(persons) and np.unique([persons, labels], axis=1).shape[1] == count
-
-
 def _has_later_rows(ranks: cells.Indices) -> bool:
     """Whether the cut-off holds out enough rows, and leaves at least half of them to train on."""
     if ranks.min() == ranks.max():

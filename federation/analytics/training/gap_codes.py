@@ -64,8 +64,11 @@ def _is_far(group: cells.Floats, code: float, others: cells.Floats, counts: cell
         return bool(distance > max(spread / 2, _FAR_STEPS * np.median(np.abs(np.diff(others)))))
     if is_usual:
         return bool(distance > _FAR_SPREADS * spread)
-    # Several unusual values side by side are a series of their own, as among the numbers of hospitals.
-    return len(group) == 1 and bool(distance > _FAR_EXTENTS * extent)
+    if len(group) > 1:  # unusual values side by side are a series of their own, such as hospitals' numbers
+        return False
+    # A long tail makes far values likely on its side, so it counts as if the other side were as long.
+    median = others[np.searchsorted(np.cumsum(counts), counts.sum() / 2)]
+    return bool(distance > _FAR_EXTENTS * max(extent, 2 * abs(others[0] - median)))
 
 
 def describe(codes: Mapping[str, float], settings: table_settings.Settings) -> str:

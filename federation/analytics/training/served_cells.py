@@ -238,10 +238,19 @@ class CellReader:
             return _Meaning(None, error=f'{name} "{shown}" is not in {schema.units[name]}; convert it')
         if name in schema.texts:
             return _Meaning(plain)
+        read_word = functools.partial(self._read_word, name, text, is_refused=refuses_words)
         if name in schema.numbers:
-            return _read_word(name, text, "number", refuses_words) if math.isnan(number) else _Meaning(number)
+            return read_word("number") if math.isnan(number) else _Meaning(number)
         days = day(plain) if name in schema.dates else times.read_clock_days(plain)
-        return _read_word(name, text, "date", refuses_words) if math.isnan(days) else _Meaning(plain)
+        return read_word("date") if math.isnan(days) else _Meaning(plain)
+
+    def _read_word(self, name: str, text: str, kind: str, *, is_refused: bool) -> _Meaning:
+        fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is not a {kind}"
+        if not is_refused or _UNMEASURED.fullmatch(text):
+            return _Meaning(None, f"{fault}, so the model takes it for a gap")
+        if name in self._seen.without_gaps:
+            return _Meaning(None, error=f"{fault}; replace it with a {kind}")
+        return _Meaning(None, error=f"{fault}; correct it, or leave it empty if the value is missing")
 
 
 def _convert(column: cells.Column, read: Callable[[str], _Meaning], rows: Rows) -> cells.Column:
@@ -276,13 +285,6 @@ def _of_floats(numbers: cells.Floats) -> cells.Column:
         if (is_infinite := numbers == infinity).any():
             column = column.with_value(is_infinite, str(infinity))
     return column
-
-
-def _read_word(name: str, text: str, kind: str, is_refused: bool) -> _Meaning:
-    fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is not a {kind}"
-    if is_refused and not _UNMEASURED.fullmatch(text):
-        return _Meaning(None, error=f"{fault}; correct it, or leave it empty if the value is missing")
-    return _Meaning(None, f"{fault}, so the model takes it for a gap")
 
 
 def _to_number(value: Any, mapped: Collection[str]) -> Any:

@@ -29,6 +29,7 @@ import numpy.typing as npt
 
 from federation.analytics import reading
 from federation.analytics.disclosure.limits import Withheld
+from federation.analytics.disclosure.persons import find_pairs
 from federation.analytics.reader import cells
 from federation.apps.errors import ShareableValueError
 
@@ -174,14 +175,34 @@ def find_starts(table: reading.Table, person: str) -> cells.Indices:
 
 
 def find_starts_for_model(table: reading.Table, fraction: float) -> cells.Indices:
-    """Return the persons' first times; the rows' own times if too few persons begin later than the rest."""
+    """Return the persons' first times; the rows' own times if too few persons begin later than the rest.
+
+    Raises:
+        Withheld: The latest rows would only test whether the model recognizes their persons.
+    """
     ranks = list_time_ranks(table)
     if table.person_ids is None:
         return ranks
     starts = find_first_times(ranks, table.person_ids)
     is_later = starts > starts.min()
     are_enough = is_later.mean() >= fraction / 2 and table.persons[is_later].are_enough
-    return starts if are_enough else ranks
+    if are_enough:
+        return starts
+    label = table[table.label]
+    if label.count_categories() > 1 and belongs_to_persons(label, table.person_ids):
+        raise Withheld(
+            "the latest rows cannot be held out, because all persons begin together and each repeats one "
+            "label, which their earlier rows give away; remove time from training.yaml to hold out persons"
+        )
+    return ranks
+
+
+def belongs_to_persons(label: cells.Column, ids: cells.Column) -> bool:
+    """Whether each person's rows repeat one label, so that their earlier rows give away their later ones."""
+    is_known = ~(label.is_gap | ids.is_gap)
+    persons, labels = ids[is_known].category_indices(), label[is_known].category_indices()
+    count = len(np.unique(persons))
+    return count < len(persons) and len(find_pairs(persons, labels)[0]) == count
 
 
 def find_cut_off(starts: cells.Indices, fraction: float) -> int:

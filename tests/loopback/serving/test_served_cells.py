@@ -304,7 +304,8 @@ def score(model: table_models.TableModel, place: Path, *rows: dict) -> tuple[int
     [
         *(({"load": gap}, "load has no value, but") for gap in ("", "NA", "<2", "none", "inf")),
         ({"mode": ""}, "mode has no value, but"),
-        ({"heat": "warm"}, "heat 'warm' is not a number"),
+        ({"heat": "warm"}, "heat 'warm' is not a number; correct it, or leave it empty"),
+        ({"load": "high"}, "load 'high' is not a number; replace it with a number"),
         ({"mode": "R"}, "the model does not know the mode 'r'; use one of idle, run"),
         ({"grade": 0.2}, "the model does not know the grade '0.2'"),
         ({"load": "40%"}, "load '40%' has %, which the training's cells lacked"),

@@ -138,6 +138,23 @@ def test_if_people_begin_together_the_latest_rows_are_held_out(tmp_path: Path, l
     assert rows_of(division.held_out) == list(range(40, 50 + latecomers))
 
 
+def test_people_who_begin_together_and_repeat_their_label_are_held_out_whole_once_time_is_removed(
+    tmp_path: Path,
+) -> None:
+    pumps = [*range(100)] * 5
+    write(tmp_path, pump=pumps, day=np.repeat(range(5), 100), y=[pump * 7 % 61 + 0.5 for pump in pumps])
+
+    def divide_with(**config: str) -> training.Division:
+        return divide(tmp_path, config, schema=BY_ROW.with_split(validation.read_settings(config, {})))
+
+    with pytest.raises(Withheld, match=r"each repeats one label.*remove time"):
+        divide_with(time="day", person="pump")
+    division = divide_with(person="pump")
+    held_out = {row % 100 for row in rows_of(division.held_out)}
+    assert held_out
+    assert held_out.isdisjoint(row % 100 for row in rows_of(division.training))
+
+
 def test_a_model_without_a_recorded_split_still_refuses_people_who_begin_together(tmp_path: Path) -> None:
     write(tmp_path, pump=[*range(10)] * 4, day=np.repeat(range(4), 10))
     with pytest.raises(Withheld, match="begin at the same time"):
