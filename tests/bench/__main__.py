@@ -14,6 +14,7 @@ from typing import Any
 from tests.bench import (
     bandwidth_limit,
     edits,
+    everyday,
     file_serving,
     gate_cost,
     growth,
@@ -63,6 +64,7 @@ PARTS = (
     bandwidth_limit.PART,
     packages.PART,
     hospitals.PART,
+    everyday.PART,
     tables.PART,
     scoring.PART,
     file_serving.PART,

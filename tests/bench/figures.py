@@ -58,6 +58,7 @@ class Target:
     """A goal and the measured value. `value` is None if it was not measured.
 
     is_single: it is the time of one run, which the manual leaves out.
+    is_in_table: a table of its part has the value, so the manual does not repeat it.
     """
 
     text: str
@@ -66,6 +67,7 @@ class Target:
     unit: str
     at_least: bool = False
     is_single: bool = False
+    is_in_table: bool = False
 
     @property
     def verdict(self) -> str:

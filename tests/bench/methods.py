@@ -103,6 +103,23 @@ BY_PART = {
         cost. For comparison, a plain aiohttp handler streams the file to disk and calls the same predictor.
         Each time is the median of seven requests, which alternate between the servers.
     """,
+    "everyday": """
+        Each job runs through the interface that a user has, in turns with a baseline that does the same work
+        without Hanse's checks. All times are CPU times. Those of a command include its start and all its
+        processes, and are medians of three, except that a million rows or lines run once. Calls and requests
+        are medians of five turns, after one that is not counted.
+
+        | job | baseline |
+        | --- | --- |
+        | `run.predict` of a data frame | a scikit-learn pipeline that imputes, scales and encodes |
+        | a request to `hanse serve`, as a JSON list of rows | FastAPI with that pipeline |
+        | `hanse simulate` with three edges | a script that reads with pandas and fits that pipeline |
+        | `hanse audit show` | `json.loads` of each line |
+        | `hanse audit verify` and `report` | the same, with each line's hash and signature checked |
+
+        The synthetic table has eight columns of numbers, of which seven have 5 % missing values, two columns
+        of categories, and a label with two classes. Both models are logistic regressions.
+    """,
     "scoring": """
         `hanse predict` writes a prediction for each row of a synthetic CSV file. For comparison, a training's
         client reads the same file. Each runs once, in a process of its own. Plain numbers are much quicker

@@ -40,7 +40,7 @@ def section(part: parts.Part, run: parts.Run) -> str:
     """Return a part's section of the page: its method, and what was measured."""
     method = textwrap.dedent(methods.BY_PART[part.name]).strip()
     blocks = [f"## {part.title}", method, *map(_table, run.tables)]
-    rows = [_target_row(target) for target in run.targets if not target.is_single]
+    rows = [_target_row(target) for target in run.targets if not (target.is_single or target.is_in_table)]
     if results := [(text, value) for text, _, value, _ in rows if value]:
         blocks.append(_table([("", "measured"), *results]))
     return "\n\n".join([*blocks, *_conditions(part, run)])
