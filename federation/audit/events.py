@@ -8,7 +8,7 @@ no attribute for a signature's bytes, so they are the value of the signature's `
 
 from __future__ import annotations
 
-import base64
+import binascii
 import dataclasses
 import enum
 import hashlib
@@ -16,6 +16,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+import pydantic_core
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from federation.api.text import untrusted_text
@@ -29,6 +30,7 @@ _MOST_ITEMS = 16
 _MAXIMUM_DEPTH = (
     16  # lines have 6 levels; some hundred would overflow the stack when they are printed as YAML
 )
+_CONTAINERS = frozenset({dict, list})
 _LARGEST_JSON_INTEGER = 2**53 - 1
 _LAST_MILLISECOND = 253_402_300_799_999  # of the year 9999
 _API_ACTIVITY = 6003
@@ -129,7 +131,7 @@ def to_line(
     """Return the line that follows `previous`, with its line break, and its position."""
     sequence = previous.sequence + 1
     chain = hashlib.sha256(key.public_key().public_bytes_raw()).hexdigest()[:16]
-    attestation: dict[str, object] = {"chain_uid": chain, "authority_uid": _name(cluster)}
+    attestation: dict[str, object] = {"chain_uid": chain, "authority_uid": _clean(cluster)}
     if previous.sequence:
         attestation["prev_event"] = {
             "uid": f"{chain}-{previous.sequence}",
@@ -137,7 +139,7 @@ def to_line(
         }
     document = _document(event, previous.kept_from) | {
         "time": time_milliseconds,
-        "src_endpoint": {"name": _name(cluster)},
+        "src_endpoint": {"name": _clean(cluster)},
         "metadata": {
             "version": "1.9.0",
             "product": {"name": "Hanse"},
@@ -155,37 +157,48 @@ def to_line(
 def from_line(line: bytes) -> Entry | None:
     """Return None if it is not a line of an audit log."""
     try:
-        document = json.loads(line)
-        if _is_deeper(document, _MAXIMUM_DEPTH):
-            return None
+        # This parser and its encoder are two to three times as fast as those of the standard library.
+        document = pydantic_core.from_json(line, cache_strings="keys")
+        is_sorted = _has_sorted_names(document)
         (attestation,) = document["attestation_list"]
-        stated_fingerprint = _name(attestation.pop("fingerprint")["value"])
-        signature = base64.b64decode(attestation.pop("signatures")[0]["digest"]["value"])
-        fingerprint = hashlib.sha256(_canonical(document)).hexdigest()
-        attestation |= _seal(fingerprint, signature)
+        unsealed = attestation.copy()
+        stated_fingerprint = _clean(unsealed.pop("fingerprint")["value"])
+        signature = binascii.a2b_base64(unsealed.pop("signatures")[0]["digest"]["value"])
+        content = pydantic_core.to_json(document | {"attestation_list": [unsealed]})
+        attestation |= _seal(hashlib.sha256(content).hexdigest(), signature)
         sequence = _count(document["metadata"]["sequence"])
         kept_from = _count(document["unmapped"]["kept_from"])
         if not sequence or not kept_from:
             return None
         return Entry(
             event=_event(document),
-            cluster=_name(document["src_endpoint"]["name"]),
+            cluster=_clean(document["src_endpoint"]["name"]),
             time_milliseconds=min(_count(document["time"]) or 0, _LAST_MILLISECOND),
             position=Position(sequence, stated_fingerprint, kept_from),
             previous_fingerprint=attestation["prev_event"]["fingerprint"]["value"] if sequence > 1 else "",
             signature=signature,
             # Comparing bytes also finds a repeated attribute, which other parsers may read differently.
-            is_intact=_canonical(document) == line.rstrip(b"\r\n"),
+            is_intact=is_sorted and pydantic_core.to_json(document) == line.rstrip(b"\r\n"),
         )
-    except (ValueError, LookupError, TypeError, AttributeError, RecursionError):
+    except (ValueError, LookupError, TypeError, AttributeError):
         return None
 
 
-def _is_deeper(node: object, depth: int) -> bool:
-    if not isinstance(node, dict | list):
-        return False
-    children = node.values() if isinstance(node, dict) else node
-    return depth == 0 or any(_is_deeper(child, depth - 1) for child in children)
+def _has_sorted_names(document: object) -> bool:
+    """Return whether all attributes are in the canonical order. Raises: ValueError for too many levels."""
+    is_sorted, containers = True, list[Any]([[document]])
+    for _ in range(_MAXIMUM_DEPTH + 1):
+        children: list[Any] = []
+        for container in containers:
+            if type(container) is list:
+                children += container
+                continue
+            children += container.values()
+            if len(container) > 1 and sorted(container) != [*container]:
+                is_sorted = False
+        if not (containers := [child for child in children if type(child) in _CONTAINERS]):
+            return is_sorted
+    raise ValueError("the line has too many levels")
 
 
 def _document(event: Event, kept_from: int) -> dict[str, object]:
@@ -201,20 +214,20 @@ def _document(event: Event, kept_from: int) -> dict[str, object]:
         action_id=action_id,
         action=action,
         status_id=2 if is_denied else 1,
-        status_code=_name(event.reason),
-        message=untrusted_text.one_line(event.message, _MESSAGE_CHARACTERS),
-        actor={"app_name": _name(event.training)} | _present(app_uid=_name(event.app_digest)),
-        api={"operation": _name(event.message_type) or event.kind.value},
-        policy=_present(name=_name(event.rule)),
-        resources=[{"type": "EdgeDataset", "name": _name(event.dataset)}] if event.dataset else None,
+        status_code=_clean(event.reason),
+        message=_clean(event.message, _MESSAGE_CHARACTERS),
+        actor={"app_name": _clean(event.training)} | _present(app_uid=_clean(event.app_digest)),
+        api={"operation": _clean(event.message_type) or event.kind.value},
+        policy=_present(name=_clean(event.rule)),
+        resources=[{"type": "EdgeDataset", "name": _clean(event.dataset)}] if event.dataset else None,
         unmapped=_present(
             kept_from=kept_from,
             round=_count(event.round),
             bytes=_count(event.size_bytes),
-            sha256=_name(event.sha256),
+            sha256=_clean(event.sha256),
             examples=_count(event.examples),
-            filters=[_name(name) for name in event.filters[:_MOST_ITEMS]],
-            details={_name(name): _name(text) for name, text in list(event.details.items())[:_MOST_ITEMS]},
+            filters=[_clean(name) for name in event.filters[:_MOST_ITEMS]],
+            details={_clean(name): _clean(text) for name, text in list(event.details.items())[:_MOST_ITEMS]},
         ),
     )
 
@@ -222,31 +235,39 @@ def _document(event: Event, kept_from: int) -> dict[str, object]:
 def _event(document: Mapping[str, Any]) -> Event:
     unmapped = document["unmapped"]
     kind = Kind(document["activity_name"])
-    operation = _name(document["api"]["operation"])
+    operation = _clean(document["api"]["operation"])
     return Event(
         kind=kind,
-        training=_name(document["actor"]["app_name"]),
-        dataset=_name(document["resources"][0]["name"]) if "resources" in document else "",
-        app_digest=_name(document["actor"].get("app_uid", "")),
-        rule=_name(document.get("policy", {}).get("name", "")),
+        training=_clean(document["actor"]["app_name"]),
+        dataset=_clean(document["resources"][0]["name"]) if "resources" in document else "",
+        app_digest=_clean(document["actor"].get("app_uid", "")),
+        rule=_clean(document.get("policy", {}).get("name", "")),
         round=_count(unmapped.get("round")),
         message_type="" if operation == kind else operation,
         size_bytes=_count(unmapped.get("bytes")),
-        sha256=_name(unmapped.get("sha256", "")),
+        sha256=_clean(unmapped.get("sha256", "")),
         examples=_count(unmapped.get("examples")),
-        filters=tuple(_name(name) for name in unmapped.get("filters", ())),
-        reason=_name(document.get("status_code", "")),
-        message=untrusted_text.one_line(document.get("message", ""), _MESSAGE_CHARACTERS),
-        details={_name(name): _name(text) for name, text in unmapped.get("details", {}).items()},
+        filters=tuple(map(_clean, unmapped.get("filters", ()))),
+        reason=_clean(document.get("status_code", "")),
+        message=_clean(document.get("message", ""), _MESSAGE_CHARACTERS),
+        details={_clean(name): _clean(text) for name, text in unmapped.get("details", {}).items()},
     )
 
 
 def _seal(fingerprint: str, signature: bytes) -> dict[str, object]:
-    algorithm = {"algorithm_id": _OTHER, "algorithm": "Ed25519"}
-    digest = algorithm | {"value": base64.b64encode(signature).decode()}
+    """The attributes are in the canonical order, because `from_line` does not sort them."""
+    value = binascii.b2a_base64(signature, newline=False).decode()
+    digest = {"algorithm": "Ed25519", "algorithm_id": _OTHER, "value": value}
     return {
         "fingerprint": {"algorithm_id": _SHA_256, "value": fingerprint},
-        "signatures": [algorithm | {"serialization_id": _CANONICAL_JSON, "digest": digest}],
+        "signatures": [
+            {
+                "algorithm": "Ed25519",
+                "algorithm_id": _OTHER,
+                "digest": digest,
+                "serialization_id": _CANONICAL_JSON,
+            }
+        ],
     }
 
 
@@ -259,8 +280,8 @@ def _present(**attributes: object) -> dict[str, object]:
     return {name: value for name, value in attributes.items() if value or value == 0}
 
 
-def _name(text: str) -> str:
-    return text[:NAME_CHARACTERS] if text.isprintable() else untrusted_text.one_line(text, NAME_CHARACTERS)
+def _clean(text: str, characters: int = NAME_CHARACTERS) -> str:
+    return text[:characters] if text.isprintable() else untrusted_text.one_line(text, characters)
 
 
 def _count(number: int | None) -> int | None:

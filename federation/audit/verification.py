@@ -69,53 +69,84 @@ def verify(
     heads: Sequence[events.Position] = (),
     after: events.Position | None = None,
 ) -> Report:
-    """Check lines, oldest first and with their line breaks. The log must contain each of the `heads`.
+    """Check lines, oldest first and with their line breaks. The other arguments are those of `Verifier`."""
+    verifier = Verifier(key, heads, after)
+    verifier.check_all(lines)
+    return verifier.finish()
 
-    key: that of the first line, see `first_key`. A valid line may hand over to another one.
-    after: the lines are a piece of a log, and must continue this line.
+
+class Verifier:
+    """Checks a log line by line, so that a reader which needs the entries too parses each line once.
+
+    Args:
+        key: That of the first line, see `first_key`. A valid line may hand over to another one.
+        heads: The log must contain each of them.
+        after: The lines are a piece of a log, and must continue this line.
     """
-    report = Report() if after is None else Report(first=after.sequence + 1, last=after)
-    invalid_lines = 0  # since the last valid line
-    for line in lines:
+
+    def __init__(
+        self, key: ed25519.Ed25519PublicKey, heads: Sequence[events.Position], after: events.Position | None
+    ) -> None:
+        self._key, self._heads, self._after = key, heads, after
+        self._report = Report() if after is None else Report(first=after.sequence + 1, last=after)
+        self._invalid_lines = 0  # since the last valid line
+        self._has_given_up = False
+
+    def check_all(self, lines: Iterable[bytes]) -> None:
+        for line in lines:
+            self.check(line, events.from_line(line))
+            if self._has_given_up:
+                return
+
+    def check(self, line: bytes, entry: events.Entry | None) -> None:
+        """Check the next line. entry: what `events.from_line` returns for it."""
+        report = self._report
         if len(report.findings) >= MOST_FINDINGS:
-            return report
-        entry = events.from_line(line)
+            self._has_given_up = True
+            return
         report.has_torn_end = entry is None and not line.endswith(b"\n")
-        if entry is None or (fault := _fault(entry, key)):
-            invalid_lines += 1
-            sequence = report.last.sequence + invalid_lines
+        if entry is None or (fault := _fault(entry, self._key)):
+            self._invalid_lines += 1
+            sequence = report.last.sequence + self._invalid_lines
             if entry and not report.first:  # the lines before it may be archived
                 sequence = entry.position.sequence
             report.findings.append(_changed(sequence, fault if entry else "cannot be read"))
-            continue
+            return
         position = entry.position
         if position.sequence <= report.last.sequence:
             report.findings.append(_changed(position.sequence, "is repeated or was moved"))
-            continue
-        expected = report.last.sequence + invalid_lines + 1
+            return
+        expected = report.last.sequence + self._invalid_lines + 1
         if not report.first:
-            report.first = max(1, position.sequence - invalid_lines)
+            report.first = max(1, position.sequence - self._invalid_lines)
         elif position.sequence > expected:
             report.findings.append(_missing(Damage.REMOVED, expected, position.sequence - 1))
-        elif not invalid_lines and entry.previous_fingerprint != report.last.fingerprint:
+        elif not self._invalid_lines and entry.previous_fingerprint != report.last.fingerprint:
             report.findings.append(_changed(position.sequence, "does not continue the line before it"))
         if any(
-            head.sequence == position.sequence and head.fingerprint != position.fingerprint for head in heads
+            head.sequence == position.sequence and head.fingerprint != position.fingerprint
+            for head in self._heads
         ):
             report.findings.append(_changed(position.sequence, "is not the head: the log was written again"))
-        report.last, invalid_lines = position, 0
+        report.last, self._invalid_lines = position, 0
         if handover := handovers.read(entry):
-            key = handover.next_key
-    if report.has_torn_end:
-        report.findings.pop()
-        invalid_lines -= 1
-    if after is None and report.first > report.last.kept_from:
-        report.findings.insert(0, _missing(Damage.REMOVED, report.last.kept_from, report.first - 1))
-    end = report.last.sequence + invalid_lines
-    expected_end = max((head.sequence for head in heads), default=0)
-    if expected_end > end:
-        report.findings.append(_missing(Damage.CUT_OFF, end + 1, expected_end))
-    return report
+            self._key = handover.next_key
+
+    def finish(self) -> Report:
+        """Check the log's two ends, and return the result. Call it once, after the last line."""
+        report = self._report
+        if self._has_given_up:
+            return report
+        if report.has_torn_end:
+            report.findings.pop()
+            self._invalid_lines -= 1
+        if self._after is None and report.first > report.last.kept_from:
+            report.findings.insert(0, _missing(Damage.REMOVED, report.last.kept_from, report.first - 1))
+        end = report.last.sequence + self._invalid_lines
+        expected_end = max((head.sequence for head in self._heads), default=0)
+        if expected_end > end:
+            report.findings.append(_missing(Damage.CUT_OFF, end + 1, expected_end))
+        return report
 
 
 def _fault(entry: events.Entry, key: ed25519.Ed25519PublicKey) -> str:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second
 _T = TypeVar("_T")
 
 HUB_NAMESPACE = "hanse-system"
+EDGE_NAMESPACE = "hanse"
 COORDINATOR = "hanse-coordinator"
 DOOR = "hanse-door"
 CA_SECRET = "hanse-ca"  # noqa: S105  # a name

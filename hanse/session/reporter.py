@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Iterator
+from typing import TYPE_CHECKING
 
-from hanse.display import view
+if TYPE_CHECKING:  # it imports the types of all resources, for which most commands need not wait
+    from hanse.display import view
 
 
 class Reporter:
@@ -30,4 +32,6 @@ class Reporter:
 
         starts_edges: whether the training is a simulation, whose edges start with it.
         """
+        from hanse.display import view
+
         return view.Silent()

@@ -6,17 +6,18 @@ import contextlib
 import functools
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated
 
 import typer
-from rich import progress
 from rich.console import Console
 
 from federation.apps import fetch_progress
 from hanse.cli.common import output
-from hanse.display import view
 from hanse.session.reporter import Reporter
 from hanse.session.session import Session
+
+if TYPE_CHECKING:  # it imports the types of all resources, for which most commands need not wait
+    from hanse.display import view
 
 HubNamespace = Annotated[
     str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The hub's namespace.")
@@ -140,6 +141,10 @@ class _Terminal(Reporter):
 
     @contextlib.contextmanager
     def transfer(self, title: str, total_bytes: int) -> Iterator[Callable[[int], None]]:
+        from rich import progress
+
+        from hanse.display import view
+
         console = Console(stderr=True)
         if not console.is_terminal:
             yield fetch_progress.Counter(title, 0, total_bytes, view.at_intervals(self.progress)).advance
@@ -149,6 +154,8 @@ class _Terminal(Reporter):
             yield functools.partial(bar.advance, bar.add_task(title, total=total_bytes))
 
     def training(self, *, starts_edges: bool) -> view.View:
+        from hanse.display import view
+
         return view.for_console(
             self._console, starts_edges=starts_edges, is_verbose=output.is_set(output.VERBOSE)
         )

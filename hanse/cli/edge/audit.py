@@ -13,10 +13,10 @@ import typer
 
 from federation.api import sentences
 from federation.audit import events, verification
+from hanse.api_server import kube_api
 from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.display import tables
-from hanse.edge.audit import archives, audit_logs, audit_reports, audit_sources
-from hanse.edge.membership import edge_manifests
+from hanse.edge.audit import audit_logs, audit_sources
 from hanse.session.errors import Refused
 
 app = groups.group(
@@ -71,7 +71,7 @@ def show(
     follow: Annotated[
         bool, typer.Option("--follow", "-f", help="Stream new lines until you press Ctrl-C.")
     ] = False,
-    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    namespace: options.EdgeNamespace = kube_api.EDGE_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Show each decision, and each message sent or stopped.
@@ -131,7 +131,7 @@ def verify(
             help="The head of the previous part of an archive, which FILE must continue.",
         ),
     ] = "",
-    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    namespace: options.EdgeNamespace = kube_api.EDGE_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Check the log for changed, removed or truncated lines.
@@ -163,7 +163,7 @@ def archive(
     directory: Annotated[
         Path, typer.Argument(metavar="DIR", help="A new directory, or the archive of an earlier run.")
     ],
-    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    namespace: options.EdgeNamespace = kube_api.EDGE_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Move old lines of the log into a directory, to free disk space.
@@ -175,6 +175,8 @@ def archive(
         # Free the gate's volume
         hanse audit archive zurich-audit --context zurich
     """
+    from hanse.edge.audit import archives  # it imports the agent, for which other commands do not wait
+
     archived = archives.archive(options.session(), namespace, directory)
     head = f"{archived.head.sequence}:sha256:{archived.head.fingerprint}"
     freed = f"freed {sentences.size(archived.removed_bytes)} on the edge"
@@ -202,7 +204,7 @@ def report(
             metavar="LINE:DIGEST", help="The head of the previous part, if FILE is part of an archive."
         ),
     ] = "",
-    namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
+    namespace: options.EdgeNamespace = kube_api.EDGE_NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Write an HTML report on how your data was used.
@@ -215,6 +217,8 @@ def report(
         # Report on the last quarter
         hanse audit report --since 90d --to first-quarter.html
     """
+    from hanse.edge.audit import audit_reports  # other commands do not wait for its imports
+
     session = options.session()
     previous_head = audit_logs.position_of(after, "--after")
     with audit_sources.opened(session, place, cluster, namespace) as sources:

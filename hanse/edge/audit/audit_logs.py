@@ -6,18 +6,18 @@ import dataclasses
 import heapq
 import re
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 
 from federation.audit import events, files, verification
 from federation.kube import errors
-from hanse.apps import signature_files
 from hanse.edge.audit import audit_sources
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
 
 Line = tuple[events.Entry, bytes]
+_Summary = TypeVar("_Summary")
 
 POLL_SECONDS = 5.0
 """How often `follow` asks. On an edge, each time starts a short process in the gate's container."""
@@ -35,7 +35,9 @@ _MAXIMUM_DIGITS = 19
 """Of a 64-bit count."""
 
 
-def _lines(session: Session, source: audit_sources.Source, after: int) -> Iterator[Line]:
+def _lines(
+    session: Session, source: audit_sources.Source, after: int, verifier: verification.Verifier | None = None
+) -> Iterator[Line]:
     if after and source.own_head and source.own_head.sequence < after and not _reaches(source, after):
         raise Failed(
             f"the log of {source.title} ends before line {after}, so it was replaced or is another edge's; "
@@ -43,7 +45,10 @@ def _lines(session: Session, source: audit_sources.Source, after: int) -> Iterat
         )
     is_damaged, is_first = False, True
     for line in files.lines_after(source.segments, after):
-        if entry := events.from_line(line):
+        entry = events.from_line(line)
+        if verifier is not None:
+            verifier.check(line, entry)
+        if entry:
             if after and is_first and entry.position.sequence > after + 1:
                 last_missing = entry.position.sequence - 1
                 session.note(f"lines {after + 1} to {last_missing} are not in the log of {source.title}")
@@ -59,13 +64,34 @@ def _reaches(source: audit_sources.Source, sequence: int) -> bool:
     return any(files.lines_after(source.segments, sequence - 1))
 
 
-def _verify(
-    session: Session,
+@dataclasses.dataclass(frozen=True)
+class _Check:
+    """The verification of one log, and what its lines are compared with."""
+
+    source: audit_sources.Source
+    verifier: verification.Verifier
+    pem: str
+    heads: Sequence[events.Position]
+    after: events.Position | None
+
+
+def _begin_checks(
+    sources: Sequence[audit_sources.Source],
+    key: Path | None,
+    head: events.Position | None,
+    after: events.Position | None,
+) -> Iterator[_Check]:
+    if len(sources) > 1 and (key or head or after):
+        raise Refused("--key and --head belong to one edge; choose it with --cluster")
+    return (_begin_check(source, key, head, after) for source in sources)
+
+
+def _begin_check(
     source: audit_sources.Source,
     key: Path | None,
     earlier: events.Position | None,
     after: events.Position | None,
-) -> dict[str, Any]:
+) -> _Check:
     stored = [head for head in (source.published_head, source.own_head) if head]
     if key is None and not stored:
         if not any(files.lines(source.segments)):
@@ -73,7 +99,7 @@ def _verify(
         raise Refused(
             f"the head and key of {source.title} are missing; pass the edge's public key with --key"
         )
-    pem = signature_files.read_text(key) if key else stored[0].public_key
+    pem = _read_key(key) if key else stored[0].public_key
     try:
         public_key = verification.public_key(pem)
     except ValueError as error:
@@ -91,11 +117,21 @@ def _verify(
         if earlier is not None and earlier.sequence <= after.sequence:
             raise Refused("--head must name a later line than --after")
     first_key = verification.first_key(files.lines(source.segments), public_key)
-    report = verification.verify(files.lines(source.segments), first_key, heads, after)
+    return _Check(source, verification.Verifier(first_key, heads, after), pem, heads, after)
+
+
+def _read_key(file: Path) -> str:
+    from hanse.apps import signature_files  # it imports the types of all resources
+
+    return signature_files.read_text(file)
+
+
+def _finish_check(session: Session, check: _Check) -> dict[str, Any]:
+    source, report = check.source, check.verifier.finish()
     if not report.findings:
-        if not report.first or report.last == after:
+        if not report.first or report.last == check.after:
             raise Failed(f"{source.title} has no audit lines")
-        if (oldest := min((head.sequence for head in heads), default=report.first)) < report.first:
+        if (oldest := min((head.sequence for head in check.heads), default=report.first)) < report.first:
             raise Failed(
                 f"the head at line {oldest} proves nothing, because the log of {source.title} "
                 f"now begins at line {report.first}; use a later head, or an archive"
@@ -108,7 +144,7 @@ def _verify(
         "lastLine": report.last.sequence,
         "head": f"{report.last.sequence}:sha256:{report.last.fingerprint}",
         "publishedLine": source.published_head and source.published_head.sequence,
-        "publicKey": pem,
+        "publicKey": check.pem,
         "findings": list(map(dataclasses.asdict, report.findings)),
     }
 
@@ -129,10 +165,13 @@ def lines(
     if after is not None and len(sources) > 1:
         raise Refused("--after and --follow belong to one edge; choose it with --cluster")
     oldest_milliseconds = 0 if since_seconds is None else (time.time() - since_seconds) * 1000
-    logs = (_lines(session, source, after or 0) for source in sources)
-    for entry, line in heapq.merge(*logs, key=lambda line: line[0].time_milliseconds):
+    for entry, line in _merge(_lines(session, source, after or 0) for source in sources):
         if _is_selected(entry, training, kinds, oldest_milliseconds):
             yield entry, line
+
+
+def _merge(logs: Iterable[Iterator[Line]]) -> Iterable[Line]:
+    return heapq.merge(*logs, key=lambda line: line[0].time_milliseconds)
 
 
 def follow(
@@ -176,7 +215,8 @@ def follow(
 def _is_selected(
     entry: events.Entry, training: str, kinds: Collection[events.Kind], oldest_milliseconds: float
 ) -> bool:
-    is_of_training = training in ("", entry.event.training, entry.event.training.partition("/")[2])
+    name = entry.event.training
+    is_of_training = not training or training in (name, name.partition("/")[2])
     is_of_kind = not kinds or entry.event.kind in kinds
     return is_of_training and is_of_kind and entry.time_milliseconds >= oldest_milliseconds
 
@@ -203,9 +243,28 @@ def verify(
     key: the edge's public key (default: the published one). head: an earlier one that the log must contain.
     after: the head before a piece of an archive, which is then verified alone.
     """
-    if len(sources) > 1 and (key or head or after):
-        raise Refused("--key and --head belong to one edge; choose it with --cluster")
-    return [_verify(session, source, key, head, after) for source in sources]
+    reports = []
+    for check in _begin_checks(sources, key, head, after):
+        check.verifier.check_all(files.lines(check.source.segments))
+        reports.append(_finish_check(session, check))
+    return reports
+
+
+def summarise_and_verify(
+    session: Session,
+    sources: Sequence[audit_sources.Source],
+    key: Path | None,
+    after: events.Position | None,
+    summarise: Callable[[Iterator[events.Entry]], _Summary],
+) -> tuple[_Summary, list[dict[str, Any]]]:
+    """Return a summary of all entries, and the reports of `verify`. Raises: Refused, Failed.
+
+    The logs are read once, so the reports cover exactly the lines in the summary, even while a log grows.
+    """
+    checks = list(_begin_checks(sources, key, None, after))
+    logs = (_lines(session, check.source, 0, check.verifier) for check in checks)
+    summary = summarise(entry for entry, _ in _merge(logs))
+    return summary, [_finish_check(session, check) for check in checks]
 
 
 def read_content_bytes(event: events.Event) -> int | None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import datetime as dt
+import functools
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from hanse.session.errors import Refused
 from hanse.session.session import Session
 
 _UNKNOWN = "not recorded"
+_DAY_MILLISECONDS = 24 * 3600 * 1000
 _Section = Iterator[ET.Element]
 
 
@@ -58,7 +60,8 @@ class Sent:
             protections = protections - {"masks"} | {
                 "masked metrics" if "masks" in protections else "metrics"
             }
-        self.kinds.update(protections or [plain if event.filters else ""])
+        for kind in protections or [plain if event.filters else ""]:
+            self.kinds[kind] += 1
 
 
 @dataclasses.dataclass
@@ -125,7 +128,7 @@ def summarise(entries: Iterable[events.Entry], since_milliseconds: float = 0) ->
             continue
         allowance = event if is_allowance else allowances.get(place)
         key = (place, event.rule, allowance and (allowance.message, *sorted(allowance.details.items())))
-        use = summary.uses.setdefault(key, Use(entry, entry, allowance))
+        use = summary.uses.get(key) or summary.uses.setdefault(key, Use(entry, entry, allowance))
         use.last = entry
         if event.kind is events.Kind.STOPPED:
             use.stops[event.reason or "no cause recorded"] += 1
@@ -133,16 +136,26 @@ def summarise(entries: Iterable[events.Entry], since_milliseconds: float = 0) ->
             summary.stops[cause] = summary.stops.get(cause, (0, entry))[0] + 1, entry
         elif event.kind is events.Kind.SENT:
             use.sent.add(event, allowance)
-            day = (_time(entry.time_milliseconds)[:10], entry.cluster, event.training, event.dataset)
-            summary.days.setdefault(day, Sent()).add(event, allowance)
+            date = _format_day(entry.time_milliseconds // _DAY_MILLISECONDS)
+            day = (date, entry.cluster, event.training, event.dataset)
+            _find_sent(summary.days, day).add(event, allowance)
             dataset = (entry.cluster, event.dataset)
             if "privacy" in event.filters:
                 use.privacy.add(event)
                 summary.privacy.setdefault(dataset, privacy_totals.PrivacyTotal()).add(event)
             else:
                 trainings = summary.without_noise.setdefault(dataset, {})
-                trainings.setdefault(event.training, Sent()).add(event, allowance)
+                _find_sent(trainings, event.training).add(event, allowance)
     return summary
+
+
+def _find_sent(totals: dict[Any, Sent], key: object) -> Sent:
+    return totals.get(key) or totals.setdefault(key, Sent())
+
+
+@functools.lru_cache(1)
+def _format_day(days: int) -> str:
+    return _time(days * _DAY_MILLISECONDS)[:10]
 
 
 def read(
@@ -154,10 +167,11 @@ def read(
     after: events.Position | None = None,
 ) -> Reading:
     """Verify the logs, and sum them up. Raises: Refused, Failed."""
-    checks = audit_logs.verify(session, sources, key, None, after)
     now = dt.datetime.now(dt.UTC).timestamp() * 1000
     since = 0 if since_seconds is None else max(0, now - since_seconds * 1000)
-    summary = summarise((entry for entry, _ in audit_logs.lines(session, sources)), since)
+    summary, checks = audit_logs.summarise_and_verify(
+        session, sources, key, after, functools.partial(summarise, since_milliseconds=since)
+    )
     return Reading(summary, checks, since, now)
 
 

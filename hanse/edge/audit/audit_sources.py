@@ -1,4 +1,8 @@
-"""Finds audit logs: in a file, a directory, a simulation's results, or on an edge."""
+"""Finds audit logs: in a file, a directory, a simulation's results, or on an edge.
+
+Importing what a simulation, a standalone edge or a cluster needs takes as long as reading 20,000 lines, so
+each function imports its own part.
+"""
 
 from __future__ import annotations
 
@@ -7,19 +11,21 @@ import dataclasses
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 import pydantic
 
-from federation.api import meta, policy, sentences
+from federation.api import meta, sentences
 from federation.audit import files
-from federation.kube import client, containers, errors
+from federation.kube import errors
 from federation.system import scratch, strict_paths
 from hanse.api_server import kube_api
-from hanse.edge import machines
-from hanse.edge.datasets import uploads
-from hanse.results import outcomes, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
+
+if TYPE_CHECKING:
+    from federation.kube import client
+    from hanse.edge import machines
 
 _CLAIM = "hanse-gate"
 _VOLUME = "/var/lib/hanse-gate/claim"
@@ -56,10 +62,12 @@ def opened(
     needs_gate: raise NoGate if none runs, instead of starting a pod that reads its claim.
     """
     if place:
-        yield _at(Path(place)) or _of_simulation(run_finder.simulation(session, place), cluster)
+        yield _at(Path(place)) or _of_simulation(session, place, cluster)
         return
     if cluster:
         raise Refused("--cluster chooses an edge of a simulation; pass the run, or use --context")
+    from hanse.edge import machines
+
     if (machine := machines.find(session)) is not None:
         yield [of_machine(machine)]
         return
@@ -79,7 +87,10 @@ def _at(place: Path) -> list[Source]:
     return []
 
 
-def _of_simulation(place: Path, cluster: str) -> list[Source]:
+def _of_simulation(session: Session, run: str, cluster: str) -> list[Source]:
+    from hanse.results import outcomes, run_finder
+
+    place = run_finder.simulation(session, run)
     edges = {path.name: path for path in sorted((place / outcomes.AUDIT_LOGS).glob("[!.]*"))}
     if not edges:
         raise Refused(
@@ -110,6 +121,8 @@ async def download(
     session: Session, namespace: str, copy: Path, *, after: int = 0, needs_gate: bool = False
 ) -> Source:
     """Write an edge's lines into the file `copy`. The options are those of `opened`."""
+    from federation.kube import containers
+
     claim = await kube_api.absent_is_none(session.api.get("PersistentVolumeClaim", _CLAIM, namespace))
     published_head = await _published_head(session.api, namespace, claim)
     first_line = b""
@@ -133,6 +146,8 @@ async def _published_head(
     api: client.Client, namespace: str, claim: client.Object | None
 ) -> files.Head | None:
     """Return the head in the policies' statuses; without one, the head that `hanse leave` has kept."""
+    from federation.api import policy
+
     statuses = []
     with contextlib.suppress(errors.NotFound):  # leaving may have removed the kind
         policies = (await api.list(policy.EdgePolicy.INFO.kind, namespace)).items
@@ -157,6 +172,8 @@ async def _reader(
     session: Session, namespace: str, claim: client.Object | None, needs_gate: bool
 ) -> AsyncIterator[tuple[str, str, str]]:
     """Yield a pod, its container, and where that has the gate's volume."""
+    from hanse.edge.datasets import uploads
+
     for pod in (await session.api.list("Pod", namespace, labels=_AGENT_LABELS)).items:
         for container in pod["status"].get("containerStatuses") or ():
             is_running = "running" in container["state"] and "deletionTimestamp" not in pod["metadata"]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import base64
 import concurrent.futures
 import errno
 import hashlib
@@ -13,6 +14,7 @@ import subprocess
 import sys
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from federation.audit import events, files, verification, writer
 from tests.fakes import system_calls
@@ -220,3 +222,23 @@ def test_a_lost_key_stops_the_log(tmp_path):
     (tmp_path / "audit.key").unlink()
     with pytest.raises(writer.AuditError, match="is not the key of the audit log; restore it"):
         write(tmp_path, 1)
+
+
+@pytest.mark.parametrize("is_sorted", [True, False])
+def test_a_signed_line_is_intact_only_with_sorted_attributes(is_sorted):
+    def encode() -> bytes:
+        return json.dumps(document, separators=(",", ":"), ensure_ascii=False).encode()
+
+    key = ed25519.Ed25519PrivateKey.generate()
+    document = json.loads(events.to_line(SENT, "zurich", 0, events.Position(), key)[0])
+    document["metadata"]["product"] |= {"vendor_name" if is_sorted else "lang": "later"}
+    (attestation,) = document["attestation_list"]
+    seal = {name: attestation.pop(name) for name in ("fingerprint", "signatures")}
+    fingerprint = hashlib.sha256(encode()).digest()
+    seal["fingerprint"]["value"] = fingerprint.hex()
+    seal["signatures"][0]["digest"]["value"] = base64.b64encode(key.sign(fingerprint)).decode()
+    attestation |= seal
+
+    report = verification.verify([encode() + b"\n"], key.public_key())
+
+    assert [finding.message for finding in report.findings] == ([] if is_sorted else ["line 1 was changed"])

@@ -60,6 +60,14 @@ def test_simulate_leaves_flower_to_the_fork_server():
     assert not modules & {"flwr", "numpy", "kopf", "matplotlib", "aiohttp"}
 
 
+@pytest.mark.slow
+def test_showing_an_audit_file_imports_nothing_that_only_clusters_need(tmp_path):
+    (tmp_path / "audit.jsonl").touch()
+    printed, modules = imported("audit", "show", str(tmp_path / "audit.jsonl"))
+    assert "no such line" in printed
+    assert not modules & {*HEAVY, "aiohttp", "federation.api.training"}
+
+
 def modules_after(*imports):
     program = f"import sys, {', '.join(imports)}; print(*sys.modules)"
     return set(subprocess.check_output([sys.executable, "-c", program], text=True).split())
