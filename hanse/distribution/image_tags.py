@@ -9,8 +9,9 @@ from __future__ import annotations
 import hashlib
 import re
 import urllib.parse
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
+from typing import Any
 
 from federation.api.user_errors import Refused
 from federation.system.version import VERSION
@@ -22,6 +23,7 @@ RECORDS = bundled.ROOT / "build" / "pushed-images"
 ARCHITECTURES = ("amd64", "arm64")
 """Those for which the images' packages are locked."""
 ALL_PLATFORMS = ",".join(f"linux/{architecture}" for architecture in ARCHITECTURES)
+NODE_LABEL = "kubernetes.io/arch"
 
 _ALIASES = {"x86_64": "amd64", "aarch64": "arm64"}
 """Docker accepts both names, and nodes have the second."""
@@ -88,3 +90,8 @@ def _hash_source() -> str:
     for path, original in (source.files() | {Path(file.name): file for file in recipe}).items():
         digest.update(f"{path}\0".encode() + hashlib.sha256(original.read_bytes()).digest())
     return digest.hexdigest()[:12]
+
+
+def read_node_architectures(nodes: Iterable[Mapping[str, Any]]) -> set[str]:
+    """Return the architectures of a cluster's nodes, in the words of `read_architectures`."""
+    return {(node["metadata"].get("labels") or {}).get(NODE_LABEL, "") for node in nodes} - {""}

@@ -11,7 +11,7 @@ from federation.kube import client, errors, stores
 from federation.wire import addresses
 from hanse.api_server import access_control, kube_api
 from hanse.distribution import image_tags, upgrades
-from hanse.edge.membership import api_server_ports, applying, architectures, checks
+from hanse.edge.membership import api_server_ports, applying
 from hanse.hub import hub_manifests, hub_settings, invitations, overlays, pull_secrets, teams
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
@@ -106,7 +106,7 @@ async def _check_architecture(session: Session, tag: str, registry: str) -> None
     except errors.Forbidden:
         session.note("the images' architecture is not checked, because you may not list nodes")
         return
-    present = architectures.of_nodes(nodes)
+    present = image_tags.read_node_architectures(nodes)
     others = sorted(present - set(built))
     if not others:
         return
@@ -139,7 +139,7 @@ async def _check(
     """Raise Refused if the installation would fail, or would harm the hub that is there."""
     if installed.deployment and _HELM_RELEASE in (installed.deployment["metadata"].get("annotations") or {}):
         raise Refused("Helm has installed this hub; change or upgrade it with `helm upgrade`")
-    if denied := await checks.not_permitted(api, manifests):
+    if denied := await applying.describe_missing_permissions(api, manifests):
         raise Refused(denied)
     if lost := await overlays.list_lost_settings(
         api, hub_manifests.registry_of(options, installed), installed

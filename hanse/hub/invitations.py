@@ -18,7 +18,7 @@ from federation.kube import client, errors
 from federation.wire import addresses, name_resolution
 from hanse.api_server import kube_api, lab_addresses
 from hanse.distribution import image_tags
-from hanse.edge.membership import edge_manifests, joining
+from hanse.edge.membership import edge_manifests
 from hanse.hub import ca_state
 from hanse.installed import manifest_files
 from hanse.session.errors import Refused
@@ -204,7 +204,9 @@ class Invitation:
     command: str = dataclasses.field(repr=False)
 
     def for_machine(self) -> Invitation:
-        word = shlex.quote(joining.as_one_word(self.hub, self.token, self.ca_hash, self.record.cluster))
+        word = shlex.quote(
+            edge_manifests.as_one_word(self.hub, self.token, self.ca_hash, self.record.cluster)
+        )
         name = "" if self.record.cluster else " --name NAME"
         return dataclasses.replace(self, command=f"sudo hanse join --machine {word}{name}")
 

@@ -21,7 +21,7 @@ from typing import Any
 from coordinator.operator import config, local_hub
 from edge_agent.agent.machine import agent_status, machine_paths
 from hanse.edge import machines
-from hanse.edge.membership import joining
+from hanse.edge.membership import edge_manifests
 from tests.fakes import sandbox_host, waiting
 from tests.process import federations, hubs, patient, running
 
@@ -128,7 +128,7 @@ class Hub:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result()
 
     def invitation(self, edge: str = "edge-1") -> str:
-        return joining.as_one_word(
+        return edge_manifests.as_one_word(
             self.endpoints.enrollment_address, self.tokens[edge], self.endpoints.ca_pin, edge
         )
 

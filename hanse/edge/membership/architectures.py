@@ -13,13 +13,9 @@ from federation.api import images
 from hanse.distribution import image_tags
 from hanse.edge.membership import edge_manifests, installed
 
-LABEL = "kubernetes.io/arch"
+LABEL = image_tags.NODE_LABEL
 
 Object = Mapping[str, Any]
-
-
-def of_nodes(nodes: Iterable[Object]) -> set[str]:
-    return {(node["metadata"].get("labels") or {}).get(LABEL, "") for node in nodes} - {""}
 
 
 def of_images(pod: Object) -> list[str]:

@@ -6,13 +6,13 @@ cluster's own policies.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.kube import client, errors
 from hanse.api_server import kube_api
-from hanse.edge.membership import architectures, edge_manifests, join_progress
+from hanse.distribution import image_tags
+from hanse.edge.membership import applying, architectures, edge_manifests, join_progress
 
 _EFFECTS = ("NoSchedule", "NoExecute")
 
@@ -21,7 +21,7 @@ async def obstacles(
     api: client.Client, manifests: Sequence[edge_manifests.Manifest], namespace: str
 ) -> list[str]:
     """Return what would prevent the agent's pod, one sentence each, with the next step."""
-    denied = await not_permitted(api, manifests)
+    denied = await applying.describe_missing_permissions(api, manifests)
     pod = edge_manifests.find_pod_template(manifests)
     problems = [denied, await _no_node(api, pod["spec"])]
     if await kube_api.absent_is_none(api.get("Namespace", namespace)) is not None:
@@ -35,19 +35,6 @@ async def obstacles(
     return [problem for problem in problems if problem]
 
 
-async def not_permitted(api: client.Client, manifests: Sequence[edge_manifests.Manifest]) -> str:
-    permissions = dict.fromkeys(
-        (verb, manifest["kind"], manifest["metadata"].get("namespace", ""))
-        for manifest in manifests
-        for verb in (("create",) if manifest["kind"] == "Namespace" else ("create", "patch"))
-    )
-    answers = await asyncio.gather(*(api.may(*permission) for permission in permissions))
-    lacking = [
-        f"{verb} {kind}" for (verb, kind, _), allowed in zip(permissions, answers, strict=True) if not allowed
-    ]
-    return f"you may not {', '.join(lacking)}; ask the cluster's administrator to run this" if lacking else ""
-
-
 async def _no_node(api: client.Client, pod: Mapping[str, Any]) -> str:
     try:
         nodes = (await api.list("Node")).items
@@ -58,7 +45,7 @@ async def _no_node(api: client.Client, pod: Mapping[str, Any]) -> str:
         return ""
     if candidates := [node for node in nodes if takes(node, pod)]:
         return architectures.describe_mismatch(
-            architectures.of_images(pod), architectures.of_nodes(candidates)
+            architectures.of_images(pod), image_tags.read_node_architectures(candidates)
         )
     return (
         f"none of the {len(nodes)} nodes takes the agent's pod; compare `kubectl describe nodes` with the "

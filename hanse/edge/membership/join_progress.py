@@ -193,12 +193,3 @@ def denial_message(pod: client.Object) -> str:
 def _is_of(pod: client.Object, invitation: str) -> bool:
     marked = (pod["metadata"].get("annotations") or {}).get(edge_manifests.INVITATION)
     return not invitation or marked == invitation
-
-
-async def wait_until_served(api: client.Client, name: str) -> None:
-    """Wait until the API server accepts resources of a CustomResourceDefinition."""
-    kind, selector = "CustomResourceDefinition", f"metadata.name={name}"
-    async with object_watch.following(api, kind, fields=selector) as changes:
-        async for present in changes:
-            if any(conditions.is_true(definition, "Established") for definition in present.values()):
-                return

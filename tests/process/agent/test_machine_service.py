@@ -12,7 +12,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from hanse.edge.membership import joining
+from hanse.edge.membership import edge_manifests
 from tests.cluster import manual
 from tests.fakes import guests, release_files
 from tests.process import hubs, running, wheels
@@ -184,7 +184,9 @@ def test_the_tutorial_works_as_written(place: Path) -> None:
 @pytest.mark.promise("The service of a machine limits a client's memory, CPUs and processes")
 def test_limits_under_cgroup_v2(place: Path) -> None:
     guest = with_this_hanse(place)
-    invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")
+    invitation = edge_manifests.as_one_word(
+        "127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1"
+    )
     with guest.booted():
         assert "it keeps trying" in guest.run(
             f"sudo hanse join --machine {invitation} --timeout 1s", status=1
@@ -206,7 +208,9 @@ echo "profile: $(cat /proc/$(systemctl show --value -p MainPID hanse-agent)/attr
 def test_sandboxes_under_the_profile_for_apparmor(place: Path) -> None:
     """Debian 13 has AppArmor 4, as Ubuntu 24.04 has. Only Ubuntu's kernel has the restriction."""
     guest = with_this_hanse(place, "apparmor", suite="trixie")
-    invitation = joining.as_one_word("127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1")
+    invitation = edge_manifests.as_one_word(
+        "127.0.0.1:1", hubs.token("edge-1")[0], f"sha256:{'5c' * 32}", "edge-1"
+    )
     with guest.booted():
         guest.run(f"sudo hanse join --machine {invitation} --timeout 1s", status=1)
     console = check_limits(guest, UNDER_APPARMOR)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from hanse.edge import machines
-from hanse.edge.membership import installed, joining
+from hanse.edge.membership import edge_manifests, installed, joining
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 from tests.fakes import terminal
@@ -21,15 +21,15 @@ PIN = f"sha256:{'5c' * 32}"
 @pytest.mark.parametrize("hub", ["hub.example.org:443", "[2001:db8::1]:8443"])
 def test_one_word_has_all_of_an_invitation(hub: str) -> None:
     invited = joining.invitation(
-        joining.Request(f" {joining.as_one_word(hub, TOKEN, PIN, 'zurich')}\n"), installed.Installed()
+        joining.Request(f" {edge_manifests.as_one_word(hub, TOKEN, PIN, 'zurich')}\n"), installed.Installed()
     )
     assert (invited.hub, invited.token, invited.ca_hash, invited.cluster) == (hub, TOKEN, PIN, "zurich")
-    for_any = joining.Request(joining.as_one_word(hub, TOKEN, PIN, ""), name="basel")
+    for_any = joining.Request(edge_manifests.as_one_word(hub, TOKEN, PIN, ""), name="basel")
     assert joining.invitation(for_any, installed.Installed()).cluster == "basel"
 
 
 def test_a_word_that_was_cut_is_refused_without_its_secret() -> None:
-    word = joining.as_one_word("hub.example.org:443", TOKEN, PIN, "zurich")
+    word = edge_manifests.as_one_word("hub.example.org:443", TOKEN, PIN, "zurich")
     for length in range(1, len(word)):
         with pytest.raises(Refused) as raised:
             joining.invitation(joining.Request(word[:length]), installed.Installed())
