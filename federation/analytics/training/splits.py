@@ -102,7 +102,12 @@ def draw(table: reading.Table, names: Iterable[str], person: str, seed: object) 
 
 
 def draw_for_model(table: reading.Table, names: Sequence[str], person: str, seed: object) -> Lottery:
-    """Return the lots of a table's rows. table: as it was read, because each edge hides other cells."""
+    """Return the lots of a table's rows.
+
+    Args:
+        table: As it was read, because each edge hides other cells.
+        names: The label, followed by the model's inputs.
+    """
     if person and person not in table.columns:
         raise ShareableValueError(f"no table has the column {person}; correct person in training.yaml")
     content = _hash_rows(table, names)
@@ -127,9 +132,11 @@ def _number_rows(content: Hashes, seed: object) -> Hashes:
 
 def _are_equal_by_nature(table: reading.Table, names: Sequence[str], content: Hashes) -> bool:
     """Whether the columns have so few values that equal rows are different cases, and not copies."""
-    if _find_chance_of_equals(content) * len(table) > max(
-        _MOST_COPIES, _LARGEST_SHARE_OF_COPIES * len(table)
-    ):
+    usual_equals = _find_chance_of_equals(content) * len(table)
+    if usual_equals > max(_MOST_COPIES, _LARGEST_SHARE_OF_COPIES * len(table)):
+        return True
+    # A copy repeats the label too, whereas different cases with equal inputs often differ in it.
+    if usual_equals and np.mean(_count_equals(_hash_rows(table, names[1:])) > _count_equals(content)) > 0.5:
         return True
     chance = 1.0
     for name in names:
@@ -137,6 +144,12 @@ def _are_equal_by_nature(table: reading.Table, names: Sequence[str], content: Ha
         if chance * max(_FEW_PATTERNS, len(table)) < 1:
             return False
     return True
+
+
+def _count_equals(values: Hashes) -> cells.Indices:
+    """Return for each row how many rows have its value."""
+    _, places, counts = np.unique(values, return_inverse=True, return_counts=True)
+    return counts[places]
 
 
 def _find_chance_of_equals(values: Hashes) -> float:
