@@ -7,6 +7,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
+import gc
 import pathlib
 import signal
 import sys
@@ -37,6 +38,7 @@ async def serve(settings: config.CoordinatorConfig) -> None:
         # importing kopf and the Kubernetes client takes half a second
         from coordinator.operator import cluster_hub
 
+        gc.freeze()  # or each full collection during a long list would visit all that the imports have made
         await cluster_hub.serve(settings, shutdown)
         return
     parent_death.hold(functools.partial(loop.call_soon_threadsafe, shutdown.set), clean_end_seconds=15.0)

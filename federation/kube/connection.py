@@ -396,7 +396,9 @@ def _was_not_sent(error: BaseException) -> bool:
     )
 
 
-async def open_session(files: kubeconfig.Files | None = None) -> tuple[str, aiohttp.ClientSession]:
+async def open_session(
+    files: kubeconfig.Files | None = None, *middlewares: aiohttp.ClientMiddlewareType
+) -> tuple[str, aiohttp.ClientSession]:
     """Return the server's URL and a session with the current token, for a library that sends requests itself.
 
     Raises: NotConfigured.
@@ -406,7 +408,7 @@ async def open_session(files: kubeconfig.Files | None = None) -> tuple[str, aioh
     session = aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(ssl=_create_tls_context(setup.configuration)),
         headers={"Authorization": authorization} if authorization else {},
-        middlewares=[watch_backoff.create_middleware(random.Random())],  # noqa: S311  (jitter)
+        middlewares=[watch_backoff.create_middleware(random.Random()), *middlewares],  # noqa: S311  (jitter)
     )
     return str(setup.configuration.host), session
 

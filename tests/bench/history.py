@@ -12,6 +12,7 @@ import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 
+from federation.api import training as training_api
 from federation.kube import client, stores
 from federation.wire import assignments, hanse_pb2
 from tests.bench import figures, hanse, parts, processes
@@ -39,6 +40,7 @@ class _Costs:
     series: int = 0
     restart: float = 0.0
     restart_wall: float = 0.0
+    listing: float = 0.0
     peak_mib: float = 0.0
 
 
@@ -95,6 +97,7 @@ class _Measurement:
         federation.start_hub()
         await federation.wait_for_list()
         costs.restart, costs.restart_wall = self._read_hub(), time.monotonic() - began
+        costs.listing = statistics.median([await self._time_listing() for _ in range(3)])
         costs.series = len(re.findall(rb"^hanse_", await federation.scrape(), re.MULTILINE))
         await self._wait_until_quiet()
         if len(marks) != self._ended // 10 or federation.read_marks() != marks:
@@ -117,6 +120,17 @@ class _Measurement:
         status = Path(f"/proc/{federation.hub_pid}/status").read_text(encoding="utf-8")  # noqa: ASYNC240
         costs.peak_mib = int(re.findall(r"VmHWM:\s+(\d+)", status)[0]) / 1024
         return costs
+
+    async def _time_listing(self) -> float:
+        began = time.process_time()
+        trainings = [
+            (training_api.read_spec(item["spec"]), training_api.read_status(item["status"]))
+            for item in (await self._api.list(TRAINING)).items
+        ]
+        seconds = time.process_time() - began
+        if len(trainings) != self._ended + len(self._teams):
+            raise hanse.BenchError(f"the hub has {len(trainings)} trainings")
+        return seconds
 
     async def _repeat(
         self, act: Callable[[], Awaitable[object]], undo: Callable[[], Awaitable[object]] | None = None
@@ -195,6 +209,7 @@ _ROWS: dict[str, Callable[[_Costs], str]] = {
     "metric series": lambda costs: f"{costs.series:,}",
     "a restart": lambda costs: figures.duration(costs.restart),
     "the same, elapsed time ": lambda costs: figures.duration(costs.restart_wall),
+    "listing and parsing the trainings": lambda costs: figures.duration(costs.listing),
     "peak memory": lambda costs: f"{costs.peak_mib:.0f} MiB",
     "requests of a service in a minute": lambda costs: f"{costs.service_requests:.1f}",
 }
@@ -219,6 +234,8 @@ def _measure(run: parts.Run) -> None:
     run.target(f"the hub's idle minute, {sizes}", 2, many.idle_hub / few.idle_hub, "times")
     run.target(f"the agent's idle minute, {sizes}", 2, many.idle_agent / few.idle_agent, "times")
     run.target(f"a first status, {sizes}", 1.5, many.first_status / few.first_status, "times")
+    added = (many.restart - few.restart) / (many.listing - few.listing)
+    run.target("what ended trainings add to a restart, against listing and parsing them", 3, added, "times")
     lower_bound = few.reconnect + many.encoding
     run.target("a reconnect, against its lower bound", 1.5, many.reconnect / lower_bound, "times")
     run.target("peak memory, of the coordinator's limit", 50, 100 * many.peak_mib / MEMORY_LIMIT_MIB, "%")

@@ -149,7 +149,8 @@ BY_PART = {
         event is short. The idle minute has no scrape. A reconnect follows a reset of the agent's connection,
         and its lower bound is a reconnect with an empty list plus the encoding of the full list. A restart
         lasts from the start of the process until the agent has its list, and includes the agent's delay
-        before it reconnects and a scrape each second. The requests of a service are all that the API server
+        before it reconnects and a scrape each second. For comparison, the benchmark's own process lists the
+        trainings and parses each spec and status. The requests of a service are all that the API server
         counts for the kinds that services use, divided by 20. After the restart, the benchmark checks that
         the agent has kept the state of all failed trainings, retries the oldest of them, and serves the
         oldest model.

@@ -20,6 +20,7 @@ import aiohttp
 from coordinator.operator import config, server
 from coordinator.operator.enrollment import token_secrets, tokens
 from edge_agent.agent import config as agent_config
+from federation.api import conditions
 from federation.apps import bundle
 from federation.kube import client, stores
 from tests.bench import hanse, processes
@@ -88,7 +89,8 @@ def _build_status(namespace: str, name: str, digest: str, *, has_failed: bool) -
         "phase": phase,
         "conditions": [
             condition | {"type": type_, "status": str(type_ in true_types), "observedGeneration": 1}
-            for type_ in sorted(all_types)
+            # In another order, the hub would write the status again, which it does not for its own.
+            for type_ in sorted(all_types, key=lambda type_: (type_ not in conditions.TYPES, type_))
         ],
         "startedAt": _ENDED_AT,
         "completedAt": _ENDED_AT,

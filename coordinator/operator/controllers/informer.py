@@ -33,15 +33,16 @@ _log = logs.get_logger(__name__)
 KINDS = ("FederatedTraining", "EdgeCluster")
 
 SETTLING_SECONDS = 0.5
-"""kopf reports a list object by object. One list of the store replaces all of these reports."""
+"""Lists of kopf that follow each other within this time cause one list of the store."""
+
+FIRST_LIST_SECONDS = 2.0
+"""How long the first list waits for that of kopf, after which it would have to be repeated."""
 
 RETRY_SECONDS = 5.0
 STOPPING_SECONDS = 1.0
 
 RESYNC_SECONDS = 1800.0
-"""If the last object of a kind is deleted during a gap, kopf reports nothing. One list in this time detects
-it.
-"""
+"""A watch on a link that a NAT has forgotten reports nothing. One list in this time finds what it missed."""
 
 logging.getLogger("kopf").setLevel(logging.WARNING)
 logging.getLogger("kopf._core.reactor.running").addFilter(
@@ -127,7 +128,7 @@ class Informer:
             await asyncio.to_thread(thread.join, STOPPING_SECONDS)
 
     def _observe(self, type_: stores.ChangeType | None, resource: stores.Object) -> None:
-        if type_ is None:  # the object belongs to a list
+        if type_ is None:  # kopf has listed the kind
             self._stale[resource["kind"]].set()
         else:
             self._process(type_, resource)
@@ -144,6 +145,7 @@ class Informer:
     async def _resync(self, kind: str) -> None:
         """List the kind at the start, after each list of kopf, and from time to time."""
         lacked_crd = False
+        await tasks.at_most(FIRST_LIST_SECONDS, self._stale[kind].wait())
         while True:
             self._stale[kind].clear()
             try:

@@ -28,6 +28,7 @@ from federation.telemetry import logs
 _log = logs.get_logger(__name__)
 
 PREFIX = "hanse-training-"
+_COMPONENT = "restore"
 
 _ORIGIN = (run_identity.ORIGINAL_UID, run_identity.ORIGINAL_CREATED_AT)
 """What a restored object takes from its record. A record of version 0.5.0 lacks the time."""
@@ -42,6 +43,8 @@ class Records:
         self._recorded: dict[stores.Key, tuple[object, ...]] = {}
         """By training: what its record was last compared with."""
         self._deleted: set[stores.Key] = set()
+        self._listed: dict[str, tuple[str, bytes]] | None = None
+        """By name: the uid and the digest of each record that was listed, and has not been compared since."""
 
     async def reconcile(self, run: run_identity.Run) -> stores.Object | None:
         """Return the object with its new status if it was restored. Otherwise update its record.
@@ -52,6 +55,9 @@ class Records:
         key, metadata = stores.key_of(training), training["metadata"]
         has_results = _has_results(status)
         if self.is_current(run):
+            return None
+        if await self._is_listed_unchanged(run):
+            self._recorded[key] = _summarize(run)
             return None
         try:
             record = await stores.find(self._store, *self._key(key))
@@ -100,17 +106,44 @@ class Records:
 
     async def _write(self, run: run_identity.Run, record: stores.Object | None) -> None:
         key = stores.key_of(run.resource)
-        record = record or await self._store.create(cluster_objects.manifest(self._key(key), "restore"))
-        data = {
-            "training": f"{key.namespace}/{key.name}",
-            "recordUid": record["metadata"]["uid"],
-            "objectUid": run.object_uid,
-            **run.describe_origin(),
-            "specDigest": spec_digest(run.resource),
-            "status": json.dumps(run.status.stored(), sort_keys=True),
-        }
+        record = record or await self._store.create(cluster_objects.manifest(self._key(key), _COMPONENT))
+        data = _build_data(run, record["metadata"]["uid"])
         if data != record.get("data"):
             await self._store.patch(*self._key(key), {"data": data})
+
+    async def _is_listed_unchanged(self, run: run_identity.Run) -> bool:
+        """Return whether one list of all records shows that this run's record is up to date.
+
+        A new leader would otherwise send a request for each ended training. Running ones do not wait for it.
+        """
+        if self._listed is None and snapshot.is_over(run.status):
+            self._listed = {}
+            with contextlib.suppress(errors.KubernetesError):
+                labels = cluster_objects.selector(_COMPONENT)
+                for record in (await self._store.list("ConfigMap", self._namespace, labels=labels)).items:
+                    metadata = record["metadata"]
+                    self._listed[metadata["name"]] = metadata["uid"], _digest(record.get("data") or {})
+        listed = (self._listed or {}).pop(self._key(stores.key_of(run.resource)).name, None)
+        if listed is None:
+            return False
+        record_uid, digest = listed
+        return digest == _digest(_build_data(run, record_uid))
+
+
+def _build_data(run: run_identity.Run, record_uid: str) -> dict[str, str]:
+    key = stores.key_of(run.resource)
+    return {
+        "training": f"{key.namespace}/{key.name}",
+        "recordUid": record_uid,
+        "objectUid": run.object_uid,
+        **run.describe_origin(),
+        "specDigest": spec_digest(run.resource),
+        "status": json.dumps(run.status.stored(), sort_keys=True),
+    }
+
+
+def _digest(data: Mapping[str, str]) -> bytes:
+    return hashlib.sha256(json.dumps(data, sort_keys=True).encode()).digest()
 
 
 def _has_results(status: training_api.FederatedTrainingStatus) -> bool:

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import itertools
 import pathlib
+import secrets
 from collections.abc import AsyncIterator, Iterator
 
 import pytest
@@ -137,6 +138,40 @@ async def test_what_happens_while_the_watch_is_cut_is_seen_when_it_is_back(
             plane.restart_server()
         link = await scene.link(int(link.address.rpartition(":")[2]))
         await scene.seen.until(moved="basel", watched="zurich", came="geneva")
+    await link.stop()
+
+
+async def test_the_deletion_of_the_last_object_during_a_gap_is_seen(
+    scene: Scene, plane: controlplane.ControlPlane
+) -> None:
+    """kopf reports nothing of an empty list."""
+    link = await scene.link()
+    async with scene.feeding():
+        await scene.put("last", "zurich")
+        await scene.seen.until(last="zurich")
+        await link.stop()
+        await scene.remove("last")
+        plane.restart_server()
+        link = await scene.link(int(link.address.rpartition(":")[2]))
+        await scene.seen.until()
+    await link.stop()
+
+
+async def test_kopf_does_not_download_the_objects_that_the_informer_lists(scene: Scene) -> None:
+    ballast = secrets.token_hex(100_000)
+    names = [f"large-{number}" for number in range(10)]
+    for name in names:
+        await scene.put(name, "zurich")
+        await scene.api.patch(
+            KIND, f"{scene.prefix}{name}", "", {"metadata": {"annotations": {"a": ballast}}}
+        )
+    link = await scene.link()
+    async with scene.feeding():
+        await scene.seen.until(**dict.fromkeys(names, "zurich"))
+        for place in ("basel", "geneva"):  # the first may come with a list that follows kopf's
+            await scene.put("small", place)
+            await scene.seen.until(**dict.fromkeys(names, "zurich"), small=place)
+        assert link.carried["downward"] < len(names) * len(ballast) / 4
     await link.stop()
 
 

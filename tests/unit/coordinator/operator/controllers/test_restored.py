@@ -10,8 +10,8 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from coordinator.aggregator import hub_messages
-from coordinator.operator.planning import snapshot
-from coordinator.operator.storage import cluster_objects, finished_records
+from coordinator.operator.planning import run_identity, snapshot
+from coordinator.operator.storage import cluster_objects, finished_records, restored_trainings
 from federation.kube import round_history, stores
 from tests.fakes.controller_scene import DONE, KEY, Scene
 
@@ -145,3 +145,25 @@ async def test_a_restored_training_is_deleted_after_its_ttl() -> None:
         scene.now += 7200
         await scene.apply(ttlSecondsAfterFinished=3600)
         assert await stores.find(scene.store, *KEY) is None
+
+
+@pytest.mark.parametrize("is_outdated", [False, True])
+async def test_a_new_leader_requests_only_the_outdated_record_of_an_ended_training(is_outdated: bool) -> None:
+    async with hub(1) as scene:
+        await train(scene, to_the_end=True)
+    (record,) = (await scene.store.list("ConfigMap", HUB)).items
+    key, requests, get = stores.key_of(record), [], scene.store.get
+    if is_outdated:
+        await scene.store.patch(*key, {"data": {"status": "{}"}})
+
+    async def count(*arguments: str) -> stores.Object:
+        requests.append(arguments)
+        return await get(*arguments)
+
+    run = run_identity.read_run(await get(*KEY))
+    scene.store.get = count
+    records = restored_trainings.Records(scene.store, HUB)
+
+    assert await records.reconcile(run) is None and records.is_current(run)
+    assert bool(requests) == is_outdated
+    assert json.loads((await get(*key))["data"]["status"])["phase"] == "Completed"
