@@ -156,8 +156,7 @@ ifdef PROJECTS
 	.venv-projects/bin/python -m tests.flower_examples.compare $(PROJECTS) $(ARGS)
 else
 	@$(ENVIRONMENT) .venv base dev
-	$(BIN)/uv pip install --quiet --python $(BIN)/python --target build/pyarrow pyarrow
-	PYTHONPATH=$(CURDIR)/build/pyarrow $(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
+	$(BIN)/python -m tests.flower_examples $(FLOWER) $(ARGS)
 endif
 
 promises:  ## list what Hanse promises its users, the tests that show it, and the lane that runs each

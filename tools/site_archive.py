@@ -49,7 +49,7 @@ def build(directory: Path) -> Path:
         root = Path(scratch, "root")
         _install_python(root, installed, json.loads(PYTHON_LOCK.read_text())[processor])
         packages = root / environment.site_packages(number)
-        wheels.install((bundled.REQUIREMENTS / "base.txt").read_text(), packages, number, print)
+        wheels.install((bundled.REQUIREMENTS / "runtime.txt").read_text(), packages, number, print)
         for program in (packages / "bin").iterdir():  # scripts name the Python of this machine
             if program.name != "uv":
                 program.unlink()

@@ -31,6 +31,7 @@ UNBOUND = {
         "arro3-io",
         "python-calamine",
         "pyarrow",
+        "mlflow-skinny",
     },
     "flwr": {"grpcio-health-checking"},
 }

@@ -37,7 +37,7 @@ _PATTERNS: Final = (
     # The locks from which hanse/apps/image_locks.py selects the packages of the images.
     *(
         f"requirements/{name}.txt"
-        for name in ("base", "edge", "image-torch", "image-transformers", "s3", "sklearn")
+        for name in ("edge", "image-torch", "image-transformers", "runtime", "s3", "sklearn", "tracker")
     ),
 )
 _LEFT_OUT: Final = frozenset({"__pycache__", "hanse-runs", "make_data.py"})

@@ -29,7 +29,7 @@ ENVIRONMENTS = Path("/opt/hanse")
 UNCOMPILED = "/(tests|kubernetes|matplotlib|fontTools|_bundled)/"
 """Matches the modules that no client imports."""
 
-_LOCK = bundled.REQUIREMENTS / "base.txt"
+_LOCK = bundled.REQUIREMENTS / "runtime.txt"
 _ENVIRONMENT_NAME = re.compile(r"[0-9][\w.]*-[0-9a-f]{8}")
 _UNIT = """\
 # Written by `hanse join --machine`, again at each upgrade. Put changes into `systemctl edit hanse-agent`.

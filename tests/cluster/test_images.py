@@ -160,7 +160,7 @@ def test_every_first_command_is_there(containerd: Containerd, built: list[images
         assert "envoy" in containerd.run(image.name, "envoy", "--version")
 
 
-@pytest.mark.parametrize("part", ["edge", "packages", "stores", "envoy", "torch"])
+@pytest.mark.parametrize("part", ["edge", "packages", "stores", "parquet", "tracker", "envoy", "torch"])
 @pytest.mark.parametrize("machine", ["x86_64", "aarch64"])
 def test_every_package_of_the_images_exists_for_the_machine(part: str, machine: str, tmp_path: Path) -> None:
     """With a hash that is locked: the Dockerfile builds for both. Nothing is downloaded."""

@@ -3,10 +3,10 @@
 Arrow's parser splits a regular file. It knows nothing of totals, short rows or blanks before a quote, so a
 file that has one of these is read again, by the slower reader of rows.
 
-The library is arro3 (46 MB), because pyarrow would add 186 MB to each image. python-calamine (3 MB) reads
-workbooks, and limits the cells of a sheet. Hanse's own code finds the header and reads numbers, because it
-must refuse a cell with two meanings. DuckDB's defaults fail on title rows, units, decimal commas and marks
-for thousands.
+The library is arro3 (46 MB), because pyarrow is three times as large, and the client images do not have it.
+python-calamine (3 MB) reads workbooks, and limits the cells of a sheet. Hanse's own code finds the header and
+reads numbers, because it must refuse a cell with two meanings. DuckDB's defaults fail on title rows, units,
+decimal commas and marks for thousands.
 """
 
 from __future__ import annotations

@@ -68,8 +68,10 @@ TORCH_UNUSED = ("triton",)
 
 _WHEELS = {
     Layer.EDGE_PACKAGES: ("edge", "packages of requirements/edge.txt"),
-    Layer.DEPENDENCIES: ("packages", "other packages of requirements/base.txt"),
+    Layer.DEPENDENCIES: ("packages", "other packages of requirements/runtime.txt"),
     Layer.STORES: ("stores", "packages for object stores"),
+    Layer.PARQUET: ("parquet", "pyarrow"),
+    Layer.TRACKER: ("tracker", "the MLflow client"),
     Layer.SKLEARN: ("sklearn", "scikit-learn and pandas"),
     Layer.TORCH: ("torch", "PyTorch for CPUs"),
     Layer.TRANSFORMERS: ("transformers", "transformers and peft"),

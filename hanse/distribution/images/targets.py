@@ -21,8 +21,10 @@ class Layer(enum.StrEnum):
 
     BASE = "base"  # Python and the libraries that it needs, from Debian packages
     EDGE_PACKAGES = "edge-packages"  # requirements/edge.txt
-    DEPENDENCIES = "dependencies"  # the additional packages of requirements/base.txt
+    DEPENDENCIES = "dependencies"  # the additional packages of requirements/runtime.txt
     STORES = "stores"  # the additional packages of requirements/s3.txt
+    PARQUET = "parquet"  # pyarrow, which divides private Parquet files
+    TRACKER = "tracker"  # the additional packages of requirements/tracker.txt
     ENVOY = "envoy"
     SKLEARN = "sklearn"  # the additional packages of requirements/sklearn.txt
     TORCH = "torch"  # the additional packages of requirements/image-torch.txt
@@ -65,6 +67,8 @@ class Target:
 _GPU = {"LD_LIBRARY_PATH": "/usr/local/nvidia/lib64"}
 """GKE mounts a GPU's driver there. Only clients have it: a confidential aggregator's policy refuses it."""
 _COMMON = (Layer.BASE, Layer.EDGE_PACKAGES, Layer.DEPENDENCIES)
+_HUB = (*_COMMON, Layer.STORES, Layer.TRACKER)
+"""Each of these images can be the hub's default aggregator image, in which the tracker runs too."""
 _HANSE = (Layer.EDGE_SOURCE, Layer.SOURCE)
 """Apps may import each of Hanse's packages, so all images in which apps run have them."""
 _TRANSFORMERS = (Layer.TORCH, Layer.TRANSFORMERS, Layer.MODELS)
@@ -74,13 +78,13 @@ TARGETS: Mapping[str, Target] = {
     for target in (
         Target(
             "coordinator",
-            (*_COMMON, Layer.STORES, Layer.ENVOY, *_HANSE),
+            (*_HUB, Layer.ENVOY, *_HANSE),
             ("python3", "-P", "-m", "coordinator"),
             "Hanse's coordinator, its aggregators and its door",
         ),
         Target(
             "edge-agent",
-            (Layer.BASE, Layer.EDGE_PACKAGES, Layer.STORES, Layer.EDGE_SOURCE),
+            (Layer.BASE, Layer.EDGE_PACKAGES, Layer.STORES, Layer.PARQUET, Layer.EDGE_SOURCE),
             ("python3", "-P", "-m", "edge_agent"),
             "Hanse's agent on an edge cluster",
         ),
@@ -100,7 +104,7 @@ TARGETS: Mapping[str, Target] = {
         ),
         Target(
             "aggregator-sklearn",
-            (*_COMMON, Layer.STORES, Layer.SKLEARN, *_HANSE),
+            (*_HUB, Layer.SKLEARN, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with scikit-learn and pandas",
         ),
@@ -113,7 +117,7 @@ TARGETS: Mapping[str, Target] = {
         ),
         Target(
             "aggregator-torch",
-            (*_COMMON, Layer.STORES, Layer.TORCH, *_HANSE),
+            (*_HUB, Layer.TORCH, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with PyTorch",
         ),
@@ -126,7 +130,7 @@ TARGETS: Mapping[str, Target] = {
         ),
         Target(
             "aggregator-transformers",
-            (*_COMMON, Layer.STORES, *_TRANSFORMERS, *_HANSE),
+            (*_HUB, *_TRANSFORMERS, *_HANSE),
             ("python3", "-P", "-m", "coordinator.aggregator"),
             "Runs the aggregator of one federated training, with PyTorch, transformers and peft",
             {"HF_HUB_CACHE": MODELS},

@@ -75,7 +75,7 @@ def test_an_installation_has_the_sources_and_locks_of_the_images(
     subprocess.run([environment / "bin" / "python", "-c", script], cwd=tmp_path, env=variables, check=True)
     for path, original in source.files().items():
         assert (tmp_path / path).read_bytes() == original.read_bytes()
-    for part in ("edge", "packages", "stores", "sklearn", "torch", "transformers"):
+    for part in ("edge", "packages", "stores", "parquet", "tracker", "sklearn", "torch", "transformers"):
         assert image_locks.select(tmp_path / "requirements", part) == image_locks.select(
             bundled.REQUIREMENTS, part
         )

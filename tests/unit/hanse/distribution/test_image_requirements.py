@@ -14,6 +14,8 @@ SELECTIONS = {
     Layer.EDGE_PACKAGES: "edge",
     Layer.DEPENDENCIES: "packages",
     Layer.STORES: "stores",
+    Layer.PARQUET: "parquet",
+    Layer.TRACKER: "tracker",
     Layer.SKLEARN: "sklearn",
     Layer.TORCH: "torch",
     Layer.TRANSFORMERS: "transformers",
@@ -61,3 +63,10 @@ def test_an_image_has_all_that_the_resolver_has_chosen_for_its_extra(image: str)
     lock = bundled.REQUIREMENTS / ("sklearn.txt" if extra == "sklearn" else f"image-{extra}.txt")
     missing = read_pins(lock.read_text()).items() - list_packages(image).items()
     assert {name for name, _ in missing} <= image_locks.NOT_IN_IMAGES
+
+
+def test_the_libraries_of_the_tracker_and_the_divider_constrain_no_app() -> None:
+    assert {"mlflow-skinny", "pyarrow"} <= {needed.name for needed in stock_images.requirements("hanse")}
+    for owner, needed in stock_images.ranges():
+        assert "mlflow" not in owner
+        assert needed.name not in ("mlflow-skinny", "pyarrow", "cloudpickle", "databricks-sdk")

@@ -157,6 +157,8 @@ def test_the_dockerfile_agrees_on_what_is_inside(name: str) -> None:
     copied = re.findall(r"^COPY --from=(\S+)", inherited(name), re.MULTILINE)
     assert ("envoy" in copied) == (Layer.ENVOY in TARGETS[name].layers)
     assert ("packages-stores" in copied) == (Layer.STORES in TARGETS[name].layers)
+    assert ("packages-parquet" in copied) == (Layer.PARQUET in TARGETS[name].layers)
+    assert ("packages-tracker" in copied) == (Layer.TRACKER in TARGETS[name].layers)
     assert ("packages-torch" in copied) == (Layer.TORCH in TARGETS[name].layers)
     assert ("packages-sklearn" in copied) == (Layer.SKLEARN in TARGETS[name].layers)
     assert ("packages-transformers" in copied) == (Layer.TRANSFORMERS in TARGETS[name].layers)
@@ -189,7 +191,7 @@ def test_each_package_layer_of_the_dockerfile_sees_only_its_own_lock() -> None:
     """`package_layer` checks hashes and builds nothing, so no other step may install a package."""
     assert "pip" not in DOCKERFILE
     installing = [name for name, (_, body) in stages().items() if "RUN python package_layer.py" in body]
-    assert len(installing) == 7
+    assert len(installing) == 9
     for name in installing:
         script, lock = re.findall(r"^COPY (.+) \.$", inherited(name), re.MULTILINE)
         assert script == "hanse/distribution/package_layer.py"
@@ -210,7 +212,8 @@ PROGRAMS_OF_THE_AGENTS_IMAGE = (
 
 
 @pytest.mark.parametrize(
-    "selection", ["edge", "packages", "stores", "sklearn", "torch", "transformers", "envoy"]
+    "selection",
+    ["edge", "packages", "stores", "parquet", "tracker", "sklearn", "torch", "transformers", "envoy"],
 )
 def test_the_dockerfile_gets_its_locks_from_a_file_that_runs_alone(selection: str) -> None:
     """Nothing but Python is there yet: isolated, and outside the checkout."""
@@ -245,7 +248,7 @@ def test_the_agents_image_has_what_its_programs_import_and_nothing_for_the_hub_o
         } - imported
     libraries = {module for module in imported if "." not in module} - sys.stdlib_module_names
     providers = importlib.metadata.packages_distributions()
-    locked = list_locked("edge", "stores")
+    locked = list_locked("edge", "stores", "parquet")
 
     for library in libraries - {"edge_agent", "federation"}:
         assert locked & set(map(canonicalize_name, providers[library])), library
@@ -263,11 +266,12 @@ def test_the_edges_lock_agrees_with_the_base() -> None:
 
 
 def test_the_images_have_what_hanse_imports_and_no_tools() -> None:
-    """The lock of the packages is base.txt without what only a checkout needs."""
+    """The lock of the packages is runtime.txt without what only a checkout or another layer needs."""
     named = list_locked("edge", "packages")
     assert (
         named
-        == set(image_locks.entries((ROOT / "requirements/base.txt").read_text())) - image_locks.NOT_IN_IMAGES
+        == set(image_locks.entries((ROOT / "requirements/runtime.txt").read_text()))
+        - image_locks.NOT_IN_IMAGES
     )
     assert {"flwr", "numpy", "grpcio", "kopf", "kubernetes", "pydantic", "cryptography", "uv"} <= set(named)
     assert not set(named) & image_locks.NOT_IN_IMAGES
@@ -296,6 +300,16 @@ def test_clients_cannot_open_object_stores_or_send_traces() -> None:
         "aggregator-torch",
         "aggregator-transformers",
     ]
+
+
+def test_only_the_hubs_images_have_mlflow_and_only_the_agents_has_pyarrow() -> None:
+    assert "mlflow-skinny" in list_locked("tracker")
+    assert list_locked("parquet") == {"pyarrow"}
+    others = list_locked("edge", "packages", "stores", "sklearn", "torch", "transformers")
+    assert not others & {"mlflow-skinny", "databricks-sdk", "pyarrow"}
+    for name, target in TARGETS.items():
+        assert (Layer.TRACKER in target.layers) != target.runs_at_edges
+        assert (Layer.PARQUET in target.layers) == (name == "edge-agent")
 
 
 def test_an_aggregator_with_torch_has_what_the_hubs_own_has() -> None:
