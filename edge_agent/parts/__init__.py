@@ -12,5 +12,5 @@ at other rows may lead to a refusal, and never to another result.
 - `exact_keys`: checks the owner's statement that each key has one spelling.
 - `table_parts`: what both kinds of tables have in common.
 - `text_records`, `text_headers`, `text_parts`: split a text into records, find its header, and divide it.
-- `parquet_parts`: divides a Parquet file. `ordered_categories` and `thrift` write what arro3 cannot.
+- `parquet_parts`: divides a Parquet file. `parquet_rows` copies its rows with pyarrow.
 """

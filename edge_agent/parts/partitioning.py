@@ -17,7 +17,6 @@ from pathlib import Path, PurePosixPath
 from edge_agent.parts import (
     division_files,
     exact_keys,
-    parquet_parts,
     person_lines,
     persons,
     table_parts,
@@ -105,8 +104,12 @@ def _divide_table(
     _check_is_table(order, name)
     path, has_key = order.source / name, order.privacy.record_key is not None
     version, prefix = _digest(path), "" if has_key else numbered.prefix(name)
-    is_parquet = name.name.lower().endswith(table_files.PARQUET_SUFFIXES)
-    assign = parquet_parts.assign if is_parquet else text_parts.assign
+    if name.name.lower().endswith(table_files.PARQUET_SUFFIXES):
+        from edge_agent.parts import parquet_parts  # it imports pyarrow
+
+        assign = parquet_parts.assign
+    else:
+        assign = text_parts.assign
     table = assign(path, str(name), order.privacy, lambda key: part_of(prefix + key), identify)
     if lines is None:
         with_rows = {part for part in table.row_parts if part is not None}

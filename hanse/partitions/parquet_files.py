@@ -1,51 +1,54 @@
-"""Writes a part of a Parquet table, and keeps the order of pandas' ordered categories."""
+"""Writes the parts of a Parquet table. It imports pyarrow, so import it only for such a table."""
 
 from __future__ import annotations
 
-import json
-from collections.abc import Mapping, Sequence
+import contextlib
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
 
-from arro3 import core, io
+import pyarrow as pa
 
-from edge_agent.parts import ordered_categories
-from federation.analytics.reader import table_formats
-
-_KINDS: Any = core.DataType
-"""arro3's stubs declare the results of its tests of a type wrongly."""
+from edge_agent.parts import parquet_rows
+from hanse.partitions import schemes
+from hanse.session.errors import SimulationError
 
 
-def read_ordered_categories(path: Path) -> dict[str, list[str]]:
-    """Return the categories of each ordered column of strings, as far as the file's first rows show them."""
-    source = table_formats.parquet_batches(path)
-    try:
-        described = json.loads(source.schema.metadata[b"pandas"])["columns"]
-        names = {column["field_name"] for column in described if (column["metadata"] or {}).get("ordered")}
-    except (LookupError, ValueError, TypeError, AttributeError):
-        return {}  # pandas has not written this file
-    first = next(iter(source), None)
-    if first is None or not ordered_categories.is_first_batch_whole(path):
-        return {}
-    categories = {}
-    for name in names.intersection(first.column_names):
-        column = first.column(name)
-        if _KINDS.is_dictionary(column.type) and first.schema.field(name).nullable:
-            values = core.dictionary_dictionary(column).to_pylist()
-            if all(isinstance(value, str) for value in values):
-                categories[name] = values
-    return categories
+class Source:
+    """A Parquet file in memory. Its parts keep its types, its metadata and its ordered categories.
 
+    Raises: SimulationError, OSError.
+    """
 
-def write(path: Path, rows: core.RecordBatch, categories: Mapping[str, Sequence[str]]) -> None:
-    """Write a part. Without `categories`, pandas would order an ordered column's values as they appear."""
-    columns = {}
-    for name, ordered in categories.items():
-        values = list(rows.column(name).cast(core.DataType.string()).to_pylist())
-        if set(values) <= {None, *ordered}:  # a later row group may have further categories
-            columns[name] = ordered, values
-    with path.open("wb") as stream:
-        one_group = rows.num_rows + 1 if columns else None
-        io.write_parquet(rows, stream, compression="snappy", max_row_group_size=one_group)
-    if columns:
-        ordered_categories.restore(path, rows.column_names, columns)
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        with self._explained():
+            self._schema = parquet_rows.read_schema(path)
+            decoded = parquet_rows.decode_schema(self._schema)
+            self._rows = pa.Table.from_batches(parquet_rows.read(path), decoded).combine_chunks()
+            self._categories = self._read_ordered_categories()
+
+    def write_part(self, places: schemes.Indices, target: Path) -> None:
+        """Write the rows with these numbers, in this order. Raises: SimulationError, OSError."""
+        with self._explained():
+            parquet_rows.write(self._rows.take(places), self._schema, self._categories, target)
+
+    def _read_ordered_categories(self) -> dict[str, list[str]]:
+        """Return the categories of each ordered column. Those that a later row group adds come last."""
+        ordered: dict[int, dict[str, None]] = {
+            place: {}
+            for place, field in enumerate(self._schema)
+            if pa.types.is_dictionary(field.type) and field.type.ordered
+        }
+        for batch in parquet_rows.read_encoded(self._path) if ordered else ():
+            for place, categories in ordered.items():
+                categories.update(dict.fromkeys(batch.column(place).dictionary.to_pylist()))
+        return {self._schema.names[place]: list(categories) for place, categories in ordered.items()}
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except parquet_rows.ERRORS as error:
+            raise SimulationError(
+                f"--partition {self._path}: pyarrow cannot divide the file ({error}); export it again"
+            ) from error

@@ -37,7 +37,7 @@ from federation.analytics.reader import (
 )
 from federation.analytics.training import schema_inference, splits, summaries, tasks
 from federation.api import sentences
-from hanse.partitions import parquet_files, schemes, time_columns
+from hanse.partitions import schemes, time_columns
 from hanse.session.errors import SimulationError
 from hanse.session.reporter import Reporter
 
@@ -392,7 +392,8 @@ class Partition:
             owners = self._owners[count : count + rows.num_rows]
             for edge in np.unique(owners).tolist():
                 with paths[edge].open("ab") as output:  # a process may not open a thousand files at once
-                    io.write_csv(self._take_part(rows, owners, edge), output, header=False)
+                    places = core.Array.from_numpy(self._list_rows(owners, edge))
+                    io.write_csv(rows.take(places), output, header=False)
             count += rows.num_rows
             self._show(f"{count:,} of {len(self._owners):,} rows are written")
 
@@ -408,17 +409,19 @@ class Partition:
                 self._show("reading the rows again, to shuffle them")
             yield core.RecordBatch.from_pydict({str(place): texts for place, texts in enumerate(columns)})
 
-    def _take_part(self, rows: core.RecordBatch, owners: schemes.Indices, edge: int) -> core.RecordBatch:
+    def _list_rows(self, owners: schemes.Indices, edge: int) -> schemes.Indices:
+        """Return the numbers of an edge's rows, in the order in which its part has them."""
         places = np.flatnonzero(owners == edge)
         if self._shuffle_seed is not None:
             np.random.RandomState([self._shuffle_seed, edge]).shuffle(places)
-        return rows.take(core.Array.from_numpy(places))
+        return places
 
     def _write_parquet(self, paths: Sequence[Path]) -> None:
-        (table,) = table_formats.parquet_batches(self._path).read_all().combine_chunks().to_batches()
-        categories = parquet_files.read_ordered_categories(self._path)
+        from hanse.partitions import parquet_files  # it imports pyarrow
+
+        source = parquet_files.Source(self._path)
         for edge, file in enumerate(paths):
-            parquet_files.write(file, self._take_part(table, self._owners, edge), categories)
+            source.write_part(self._list_rows(self._owners, edge), file)
             self._show(f"{edge + 1} of {len(paths)} parts are written")
 
 

@@ -76,7 +76,8 @@ def main(divider: str, directory: pathlib.Path) -> None:
     divide = {"copies": divide_for_copies, "edges": divide_for_edges}[divider]
     for name, with_index in INDEXES.items():
         (directory / name / "data").mkdir(parents=True)
-        with_index(draw_table()).to_parquet(directory / name / "data/a.parquet", engine="pyarrow")
+        group_rows = 25 if name == "named" else ROWS
+        with_index(draw_table()).to_parquet(directory / name / "data/a.parquet", row_group_size=group_rows)
         whole = pd.read_parquet(directory / name / "data/a.parquet", engine="pyarrow")
         parts = [pd.read_parquet(path, engine="pyarrow") for path in divide(directory / name)]
         assert len(parts) > 1 and all(part.index.names == whole.index.names for part in parts), name

@@ -6,6 +6,8 @@ import json
 import random
 from pathlib import Path
 
+import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from arro3 import core, io
 
@@ -189,6 +191,82 @@ def test_parquet_parts_keep_the_index_and_the_ordered_categories_of_pandas(tmp_p
         assert b"mean age" not in files["t.pq"]
         assert (b"rare disease" in files["t.pq"]) == ("p1" in batch["patient"].to_pylist())
     assert not stages
+
+
+@pytest.mark.parametrize(
+    ("key", "by_default", "with_exact_keys"),
+    [
+        ("double", "334132113303", "223132224443"),
+        ("float", "333041320024", "332430301331"),
+        ("timestamp", "001110110141", "214234341400"),
+        ("zoned", "021420433322", "134311002102"),
+        ("uuid", "302222414120", "434410410321"),
+    ],
+)
+def test_parquet_keys_reach_the_same_parts_as_in_release_0_12_0(tmp_path, key, by_default, with_exact_keys):
+    """Each digit is the part to which 0.12.0 has sent that row of the file."""
+    files = {"t.parquet": PANDAS_FILE.with_name("person-keys.parquet").read_bytes()}
+    for name, keys, expected in (("a", {}, by_default), ("b", {"keys": "Exact"}, with_exact_keys)):
+        divided(tmp_path / name, files, named=("t.parquet",), record_key=key, **keys)
+        parts = [pq.read_table(tmp_path / name / str(part) / "t.parquet") for part in range(PARTS)]
+        part_of_row = {row: part for part, table in enumerate(parts) for row in table["row"].to_pylist()}
+        assert "".join(str(part_of_row[row]) for row in range(12)) == expected
+
+
+def write_diagnoses(patients: list[int], group_rows: int) -> bytes:
+    """Return a file in which each patient has their own category, also inside each kind of nested column."""
+    texts = pa.array([f"disease {patient}." for patient in patients])
+    encoded, offsets = texts.dictionary_encode(), pa.array(range(len(patients) + 1), pa.int32())
+    columns = {
+        "id": patients,
+        "category": encoded,
+        "bytes": texts.cast(pa.binary()).dictionary_encode(),
+        "view": texts.cast(pa.string_view()),
+        "list": pa.ListArray.from_arrays(offsets, encoded),
+        "large list": pa.LargeListArray.from_arrays(offsets.cast(pa.int64()), encoded),
+        "pair": pa.FixedSizeListArray.from_arrays(encoded, 1),
+        "list view": pa.ListViewArray.from_arrays(offsets[:-1], [1] * len(patients), encoded),
+        "struct": pa.StructArray.from_arrays([encoded], ["name"]),
+        "map": pa.MapArray.from_arrays(offsets, texts, encoded),
+    }
+    stream = pa.BufferOutputStream()
+    pq.write_table(pa.table(columns), stream, row_group_size=group_rows)
+    return stream.getvalue().to_pybytes()
+
+
+@pytest.mark.parametrize("group_rows", [4, 100])
+def test_a_parquet_part_has_no_category_of_another_part_even_in_nested_columns(tmp_path, group_rows):
+    patients = list(range(11, 41))
+    everyone, without_first = (
+        divided(tmp_path / name, {"t.pq": write_diagnoses(present, group_rows)}, record_key="id")
+        for name, present in (("a", patients), ("b", patients[1:]))
+    )
+    assert sum(files != others for files, others in zip(everyone, without_first, strict=True)) == 1
+    rows = [row for part in range(PARTS) for row in pq.read_table(tmp_path / f"a/{part}/t.pq").to_pylist()]
+    whole = pq.read_table(pa.BufferReader(write_diagnoses(patients, len(patients))))
+    assert sorted(rows, key=lambda row: row["id"]) == whole.to_pylist()
+
+
+def write_stages(path: Path, *lists: list[str]) -> bytes:
+    """Write one row group of ten patients for each list of ordered categories. All have the stage `low`."""
+    column = {"field_name": "stage", "pandas_type": "categorical", "metadata": {"ordered": True}}
+    kind = pa.dictionary(pa.int8(), pa.string(), ordered=True)
+    schema = pa.schema({"stage": kind}, {"pandas": json.dumps({"columns": [column]})})
+    with pq.ParquetWriter(path, schema) as writer:
+        for categories in lists:
+            codes = pa.array([categories.index("low")] * 10, pa.int8())
+            writer.write(pa.table([pa.DictionaryArray.from_arrays(codes, categories, ordered=True)], schema))
+    return path.read_bytes()
+
+
+def test_ordered_categories_are_kept_only_if_all_row_groups_agree(tmp_path):
+    stages = ["none", "low", "high"]
+    divided(tmp_path / "a", {"t.pq": write_stages(tmp_path / "t", stages, stages)})
+    for part in (tmp_path / "a").glob("[0-9]/t.pq"):
+        (column,) = pq.read_table(part)["stage"].chunks
+        assert (column.type.ordered, column.dictionary.to_pylist()) == (True, stages)
+    with pytest.raises(persons.NotDivisible, match="the order of its categories cannot be read"):
+        divided(tmp_path / "b", {"t.pq": write_stages(tmp_path / "t", stages, ["low", "rare"])})
 
 
 def test_parquet_with_categories_of_booleans_is_divided(tmp_path):
