@@ -29,12 +29,12 @@ _STATUSES: Final = {
 }
 
 _METRICS_PER_REQUEST: Final = mlflow_client.MAXIMUM_ENTRIES - 1
-"""One entry is the tag with the last complete round."""
+"""One entry of each request is reserved for the tag with the last complete round."""
 
 MODEL_FILES: Final = (stored_models.MODEL, stored_models.CARD, stored_models.APP)
 
 MAXIMUM_DECLARED_BYTES: Final = 10**9
-"""Of the app's declared files that are logged with a model."""
+"""The limit for the total size of the app's declared files that are logged with a model."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -50,8 +50,9 @@ class Target:
 
     @classmethod
     def of(cls, training: str, experiment: str | None = None, registered_model: str | None = None) -> Target:
-        """Return the target for NAMESPACE/NAME. Without names, they are those of the namespace and the
-        training.
+        """Return the target for the training NAMESPACE/NAME.
+
+        The experiment defaults to NAMESPACE, and the registered model to NAMESPACE.NAME.
         """
         namespace, _, name = training.partition("/")
         return cls(experiment or namespace, registered_model or f"{namespace}.{name}")
@@ -120,16 +121,14 @@ async def export(
 async def _log_parameters(
     client: mlflow_client.Client, run: mlflow_client.Run, settings: Mapping[str, Any]
 ) -> None:
-    """Log the parameters that the run lacks. MLflow never changes one."""
+    """Log the parameters that the run does not have yet, because MLflow refuses to change one."""
     parameters = mlflow_records.parameters(settings)
     missing = sorted(parameters.keys() - run.parameters)
-    for start in range(0, len(missing), mlflow_client.MAXIMUM_PARAMETERS):
-        names = missing[start : start + mlflow_client.MAXIMUM_PARAMETERS]
-        await client.log(run, parameters={name: parameters[name] for name in names})
+    await client.log(run, parameters={name: parameters[name] for name in missing})
 
 
 async def _log_notes(client: mlflow_client.Client, run: mlflow_client.Run, trained: Record) -> None:
-    """Log the name, the note and the tags where they differ. Without a note, it says how the run ended."""
+    """Update the run's name, description and tags. The description defaults to why the training ended."""
     tags = mlflow_records.note_tags(trained.notes.name, run_files.description(trained), trained.notes.tags)
     tags.setdefault(mlflow_records.USER_TAGS, "")
     if changed := {key: value for key, value in tags.items() if run.tags.get(key, "") != value}:
@@ -159,7 +158,11 @@ async def _log_rounds(
 def _requests(
     rounds: Iterator[tuple[int, Sequence[Mapping[str, Any]]]],
 ) -> Iterator[tuple[list[Mapping[str, Any]], int | None]]:
-    """Divide metrics among requests. Yield each with the last round that is complete after it, if any."""
+    """Group the metrics of rounds into requests, each with the last round that it completes, if any.
+
+    That round is stored as a tag in the same request, so an interrupted export never skips a metric. For
+    example, if round 7 has 1,500 metrics, the first 999 are sent without a tag, and the rest with the tag 7.
+    """
     waiting: list[Mapping[str, Any]] = []
     complete: int | None = None
     for number, metrics in rounds:
@@ -239,7 +242,7 @@ def _declared_files(lock: locks.Lock | None, blobs: pathlib.Path | None) -> dict
 
 
 def _about_lock(lock: locks.Lock | None, logged: Mapping[str, pathlib.Path]) -> Iterator[str]:
-    """Yield what the model's folder lacks of the app's lock."""
+    """Yield a note for the locked files and pretrained models that are missing from the model's folder."""
     if lock is None:
         return
     if absent := [file.name for file in lock.files if file.name not in logged]:

@@ -1,132 +1,127 @@
-"""A client for MLflow's HTTP interface, without its package.
+"""Calls an MLflow server through MLflow's own client, mlflow-skinny.
 
-MLflow's own client blocks for minutes while the server is down, and needs many packages.
-https://mlflow.org/docs/latest/rest-api.html
+That library is configured with environment variables, which `connect` sets, and importing it takes seconds.
+Call `connect` only in the tracker's own process: `coordinator.tracker` on a cluster, or `worker` for a
+simulation. In a notebook, it would change the settings of the user's own MLflow.
 """
 
 from __future__ import annotations
 
 import asyncio
-import base64
+import concurrent.futures
 import contextlib
 import dataclasses
+import functools
 import os
 import pathlib
+import socket
 import ssl
+import tempfile
+import threading
 import urllib.parse
-from collections.abc import AsyncIterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeVar
 
-import aiohttp
-import pydantic
-
-from coordinator.tracker import mlflow_answers
+from coordinator.tracker import mlflow_requests
 from federation import http_requests
 from federation.api import reasons
 
-IDLE_SECONDS: Final = 1.0
-"""An idle connection is used again only this long. gunicorn closes it after 2 s, and uvicorn after 5 s."""
 CONNECT_SECONDS: Final = 5.0
-ANSWER_SECONDS: Final = 60.0
-"""How long a request may take, up to the last byte of its answer."""
+ANSWER_SECONDS: Final = 60
+"""How long a request may take, up to the last byte of its response. MLflow only limits each read."""
 SLOWEST_BYTES_PER_SECOND: Final = 50_000
-"""An upload gets more time, as for a link of this speed."""
-MAXIMUM_ANSWER_BYTES: Final = 64 * 2**20
-"""A run is returned with the last value of each metric. This is enough for 300,000 of them."""
+"""An upload gets additional time, enough for a link of this speed."""
 
 MAXIMUM_ENTRIES: Final = 1000
 """The server's limit for the metrics, parameters and tags of one request together."""
-MAXIMUM_PARAMETERS: Final = 100
 
-MAXIMUM_DETAIL_CHARACTERS: Final = 300
-
-USERNAME: Final = "MLFLOW_TRACKING_USERNAME"
-PASSWORD: Final = "MLFLOW_TRACKING_PASSWORD"  # noqa: S105
-TOKEN: Final = "MLFLOW_TRACKING_TOKEN"  # noqa: S105
-"""The names that MLflow's own client uses for environment variables. A Secret has them as keys."""
 CA: Final = "ca.crt"
-"""The key in a Secret with certificates of the authorities that issued the server's certificate."""
+"""The key in a Secret that holds the certificates of the CAs that issued the server's certificate."""
+CA_FILE: Final = "MLFLOW_TRACKING_SERVER_CERT_PATH"
+"""MLflow's variable for a file with such certificates."""
+
+FIXED_SETTINGS: Final = {
+    "MLFLOW_DISABLE_TELEMETRY": "true",
+    "MLFLOW_ALLOW_HTTP_REDIRECTS": "false",  # the data must reach only the address that the user gave
+    "MLFLOW_ENABLE_PROXY_MULTIPART_UPLOAD": "false",  # for the same reason
+    "MLFLOW_HTTP_REQUEST_MAX_RETRIES": "0",  # its retries take minutes, and the whole export is retried
+    "MLFLOW_SUPPRESS_PRINTING_URL_TO_STDOUT": "true",
+    "MLFLOW_CONFIGURE_LOGGING": "false",
+    "MLFLOW_TRACKING_AUTH": mlflow_requests.NAME,
+}
 
 _EXISTS: Final = "RESOURCE_ALREADY_EXISTS"
-_MISSING: Final = "RESOURCE_DOES_NOT_EXIST"
 
-_Shape = TypeVar("_Shape", bound=mlflow_answers.Answer)
+_Result = TypeVar("_Result")
 
 
 class TrackerFailed(Exception):
-    """The tracker did not take the data. The text is one sentence with the next step.
+    """The tracker has not received the data. The text is a sentence with the next step.
 
-    reason: TrackerUnreachable if trying again may help, otherwise TrackerRefused.
-    code: MLflow's error code, if it sent one.
+    Attributes:
+        reason: TrackerUnreachable if a later attempt may work, otherwise TrackerRefused.
+        code: MLflow's error code, if the server has sent one.
     """
 
-    def __init__(self, reason: reasons.TrainingReason, sentence: str, code: str = "") -> None:
-        super().__init__(sentence)
+    def __init__(self, reason: reasons.TrainingReason, message: str, code: str = "") -> None:
+        super().__init__(message)
         self.reason = reason
         self.code = code
 
 
 @dataclasses.dataclass(frozen=True)
 class Run:
-    """A run as the server knows it."""
+    """A run in MLflow.
+
+    Attributes:
+        artifacts: The URI of the run's files.
+        parameters: The names of the parameters that it already has.
+    """
 
     id: str
     experiment: str
     artifacts: str
-    """The URI of its files."""
     tags: Mapping[str, str] = dataclasses.field(default_factory=dict)
     parameters: frozenset[str] = frozenset()
 
 
 class Client:
-    """One connection to a server. `connect` makes it."""
+    """The calls that an export needs, each of which can raise TrackerFailed. `connect` creates it."""
 
-    def __init__(self, session: aiohttp.ClientSession, url: str, headers: Mapping[str, str]) -> None:
-        self._session = session
-        self._headers = headers  # aiohttp would send the session's headers to the proxy, too
-        self.url = url.rstrip("/")
+    def __init__(self, url: str) -> None:
+        import mlflow
+
+        mlflow_requests.register()
+        self.url = url
+        self._mlflow = mlflow.MlflowClient(tracking_uri=url, registry_uri=url)
 
     async def experiment(self, name: str) -> str:
         """Return the id of an experiment, which is created if it does not exist."""
-        with _Ignoring(_MISSING):
-            return await self._existing_experiment(name)
-        with _Ignoring(_EXISTS):  # another run has created it meanwhile
-            created = await self._post("experiments/create", {"name": name}, mlflow_answers.Experiment)
-            return created.experiment_id
-        return await self._existing_experiment(name)
-
-    async def _existing_experiment(self, name: str) -> str:
-        query = {"experiment_name": name}
-        answer = await self._get("experiments/get-by-name", query, mlflow_answers.NamedExperiment)
-        if answer.experiment.lifecycle_stage == "deleted":
-            raise self._refused(f"the experiment {name} was deleted; restore it or name another")
-        return answer.experiment.experiment_id
+        find = functools.partial(self._mlflow.get_experiment_by_name, name)
+        if (experiment := await self._call(find)) is None:
+            with _unless_it_exists():  # another run may have created it meanwhile
+                await self._call(lambda: self._mlflow.create_experiment(name))
+            experiment = await self._call(find)
+        if experiment is None or not experiment.experiment_id:
+            raise _not_mlflow(self.url, "its response has no experiment")
+        if experiment.lifecycle_stage == "deleted":
+            raise _refused(self.url, f"the experiment {name} was deleted; restore it or name another")
+        return str(experiment.experiment_id)
 
     async def find_run(self, experiment: str, tag: str, value: str) -> Run | None:
-        """Return the run with this tag, if there is one."""
-        quoted = value.replace("'", "")
-        answer = await self._post(
-            "runs/search",
-            {
-                "experiment_ids": [experiment],
-                "filter": f"tags.`{tag}` = '{quoted}'",
-                "run_view_type": "ACTIVE_ONLY",
-                "max_results": 1,
-                "order_by": ["attributes.start_time ASC"],
-            },
-            mlflow_answers.Runs,
+        """Return the oldest run with this tag, if there is one."""
+        condition = f"tags.`{tag}` = {_quote(value)}"
+        oldest_first = ["attributes.start_time ASC"]
+        runs = await self._call(
+            lambda: self._mlflow.search_runs([experiment], condition, max_results=1, order_by=oldest_first)
         )
-        return next(map(_run, answer.runs or ()), None)
+        return next(map(_convert_run, runs), None)
 
     async def create_run(self, experiment: str, name: str, started_at: float, tags: Mapping[str, str]) -> Run:
-        """Create a run. started_at: Unix seconds."""
-        body = {
-            "experiment_id": experiment,
-            "run_name": name,
-            "start_time": int(started_at * 1000),
-            "tags": _pairs(tags),
-        }
-        return _run((await self._post("runs/create", body, mlflow_answers.CreatedRun)).run)
+        """Create a run that began at `started_at`, in Unix seconds."""
+        start_ms = int(started_at * 1000)
+        run = await self._call(lambda: self._mlflow.create_run(experiment, start_ms, dict(tags), name))
+        return _convert_run(run)
 
     async def log(
         self,
@@ -135,186 +130,234 @@ class Client:
         parameters: Mapping[str, str] | None = None,
         tags: Mapping[str, str] | None = None,
     ) -> None:
-        """Log up to MAXIMUM_ENTRIES entries, of them MAXIMUM_PARAMETERS parameters. It can be repeated."""
-        body = {
-            "run_id": run.id,
-            "metrics": list(metrics),
-            "params": _pairs(parameters),
-            "tags": _pairs(tags),
-        }
-        await self._post("runs/log-batch", body, mlflow_answers.Answer)
+        """Log entries. It is safe to repeat, and up to MAXIMUM_ENTRIES metrics and tags arrive together."""
+        from mlflow import entities
+
+        batch = (
+            [entities.Metric(**metric) for metric in metrics],
+            [entities.Param(key, value) for key, value in (parameters or {}).items()],
+            [entities.RunTag(key, value) for key, value in (tags or {}).items()],
+        )
+        await self._call(lambda: self._mlflow.log_batch(run.id, *batch, synchronous=True))
 
     async def end_run(self, run: Run, status: str, ended_at: float) -> None:
-        """Set a run's last status: FINISHED, FAILED or KILLED."""
-        body = {"run_id": run.id, "status": status, "end_time": int(ended_at * 1000)}
-        await self._post("runs/update", body, mlflow_answers.Answer)
+        """Set a run's final status: FINISHED, FAILED or KILLED."""
+        await self._call(lambda: self._mlflow.set_terminated(run.id, status, int(ended_at * 1000)))
 
     async def upload(self, run: Run, name: str, content: bytes | pathlib.Path) -> None:
-        """Write a file of a run. name: its path below the run's files. Raises: OSError, TrackerFailed."""
-        place = urllib.parse.urlsplit(run.artifacts)
-        path = urllib.parse.quote(f"{place.path.strip('/')}/{name}")
-        size = len(content) if isinstance(content, bytes) else (await asyncio.to_thread(content.stat)).st_size
-        with contextlib.ExitStack() as stack:
-            body = content if isinstance(content, bytes) else stack.enter_context(content.open("rb"))
-            await self._request(
-                "PUT", f"mlflow-artifacts/artifacts/{path}", mlflow_answers.Answer, size, data=body
-            )
+        """Write the file at the path `name` below a run's artifacts. Raises: OSError, TrackerFailed."""
+        from mlflow.store.artifact import http_artifact_repo
+
+        # MlflowClient.log_artifact would send the credentials to any host that the run's URI contains.
+        place = urllib.parse.quote(urllib.parse.urlsplit(run.artifacts).path.strip("/"))
+        artifacts = http_artifact_repo.HttpArtifactRepository(
+            f"{self.url}/api/2.0/mlflow-artifacts/artifacts/{place}"
+        )
+        folder, _, file_name = name.rpartition("/")
+        with _as_file(file_name, content) as file:
+            seconds = file.stat().st_size / SLOWEST_BYTES_PER_SECOND
+            await self._call(lambda: artifacts.log_artifact(str(file), folder or None), seconds)
 
     async def register(self, run: Run, name: str, source: str, description: str) -> str:
-        """Register a folder as a version of a model, unless the run has one. Return the version."""
-        with _Ignoring(_EXISTS):
-            await self._post("registered-models/create", {"name": name}, mlflow_answers.Answer)
-        quoted = name.replace("'", "")
-        query = {"filter": f"name='{quoted}' and run_id='{run.id}'", "max_results": "1"}
-        registered = await self._get("model-versions/search", query, mlflow_answers.Versions)
-        if registered.model_versions:
-            return registered.model_versions[0].version
-        body = {"name": name, "source": source, "run_id": run.id, "description": description}
-        created = await self._post("model-versions/create", body, mlflow_answers.CreatedVersion)
-        return created.model_version.version
-
-    # -- requests --------------------------------------------------------------------------------
-
-    async def _get(self, path: str, query: Mapping[str, str], shape: type[_Shape]) -> _Shape:
-        return await self._request("GET", f"mlflow/{path}", shape, params=query)
-
-    async def _post(self, path: str, body: Mapping[str, Any], shape: type[_Shape]) -> _Shape:
-        return await self._request("POST", f"mlflow/{path}", shape, json=body)
-
-    async def _request(
-        self, method: str, path: str, shape: type[_Shape], upload_bytes: int = 0, **content: Any
-    ) -> _Shape:
-        """Send one request, and return its checked answer. Raises: TrackerFailed."""
-        seconds = ANSWER_SECONDS + upload_bytes / SLOWEST_BYTES_PER_SECOND
-        timeout = aiohttp.ClientTimeout(seconds, sock_connect=CONNECT_SECONDS, sock_read=ANSWER_SECONDS)
-        try:
-            async with self._session.request(
-                method,
-                f"{self.url}/api/2.0/{path}",
-                headers=self._headers,
-                allow_redirects=False,
-                timeout=timeout,
-                **content,
-            ) as response:
-                body = await http_requests.read(response, MAXIMUM_ANSWER_BYTES)
-        except http_requests.TooLarge as error:
-            raise self._not_mlflow(str(error)) from error
-        except aiohttp.ClientConnectorCertificateError as error:
-            raise self._refused(
-                f"its certificate is not accepted ({error.certificate_error}); add {CA} to the Secret"
-            ) from error
-        except ssl.SSLError as error:
-            raise self._refused(f"TLS fails ({error}); check whether it speaks https") from error
-        except aiohttp.ClientHttpProxyError as error:  # its text has the proxy's password
-            raise self._unreachable(f"the proxy answers with status {error.status}") from None
-        except (aiohttp.ClientError, TimeoutError, ConnectionError) as error:
-            raise self._unreachable(_short(str(error)) or f"no whole answer in {seconds:.0f} s") from error
-        if response.status >= 300:
-            raise self._rejection(response, body.decode(errors="replace"))
-        try:
-            return shape.model_validate_json(body.strip() or b"{}")
-        except pydantic.ValidationError as error:
-            raise self._not_mlflow(f"its answer to {path} has another form") from error
-
-    def _rejection(self, response: aiohttp.ClientResponse, text: str) -> TrackerFailed:
-        status = response.status
-        if status < 400:
-            where = response.headers.get("Location", "another address")
-            return self._refused(f"it redirects to {_short(where)}; use that address")
-        if status == 401:
-            return self._refused(f"it requires credentials: set {USERNAME} and {PASSWORD}, or {TOKEN}")
-        if status == 403:
-            host = urllib.parse.urlsplit(self.url).netloc
-            return self._refused(
-                f"it forbids the request ({_short(text)}); let the user edit the experiment, or "
-                f"start the server with --allowed-hosts {host}"
-            )
-        if status == 429 or status >= 500:
-            return self._unreachable(f"status {status}: {_short(text)}")
-        try:
-            error = mlflow_answers.Error.model_validate_json(text)
-        except pydantic.ValidationError:
-            return self._not_mlflow(f"it answered with status {status}")
-        return self._refused(_short(error.message or error.error_code), error.error_code)
-
-    def _not_mlflow(self, why: str) -> TrackerFailed:
-        sentence = f"{self.url} is not an MLflow server: {why}. Check the address."
-        return TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence)
-
-    def _unreachable(self, why: str) -> TrackerFailed:
-        return TrackerFailed(
-            reasons.TrainingReason.TRACKER_UNREACHABLE,
-            f"MLflow at {self.url} cannot be reached: {why.rstrip('.')}. Start it, or correct its address.",
+        """Register a folder as a version of a model, unless the run already has one. Return the version."""
+        with _unless_it_exists():
+            await self._call(lambda: self._mlflow.create_registered_model(name))
+        condition = f"name={_quote(name)} and run_id='{run.id}'"
+        versions = await self._call(lambda: self._mlflow.search_model_versions(condition, max_results=1))
+        if versions:
+            return str(versions[0].version)
+        create = functools.partial(
+            self._mlflow.create_model_version, description=description, await_creation_for=0
         )
+        return str((await self._call(lambda: create(name, source, run.id))).version)
 
-    def _refused(self, why: str, code: str = "") -> TrackerFailed:
-        sentence = f"MLflow at {self.url} rejects the data: {why.rstrip('.')}."
-        return TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence, code)
+    async def _call(self, request: Callable[[], _Result], extra_seconds: float = 0.0) -> _Result:
+        """Run a blocking call of MLflow's client, and give up on it after ANSWER_SECONDS."""
+        result: concurrent.futures.Future[_Result] = concurrent.futures.Future()
+        result.set_running_or_notify_cancel()
+
+        def call() -> None:
+            try:
+                result.set_result(request())
+            except Exception as error:
+                result.set_exception(self._explain(error))
+
+        # Python would wait for a thread of asyncio.to_thread before it exits, however long the server takes.
+        threading.Thread(target=call, name="mlflow", daemon=True).start()
+        seconds = ANSWER_SECONDS + extra_seconds
+        try:
+            async with asyncio.timeout(seconds):
+                return await asyncio.wrap_future(result)
+        except TimeoutError:
+            raise _unreachable(self.url, f"no complete response in {seconds:.0f} s") from None
+
+    def _explain(self, error: Exception) -> TrackerFailed:
+        """Translate an error of MLflow's client, which wraps those of requests, urllib3 and ssl."""
+        from mlflow import exceptions
+
+        causes = list(_list_causes(error))
+        match next((cause for cause in causes if isinstance(cause, _DECISIVE)), None):
+            case mlflow_requests.RejectedError(status=status) as rejection:
+                return self._explain_status(status, str(rejection))
+            case http_requests.TooLarge() as excess:
+                return _not_mlflow(self.url, str(excess))
+            case ssl.SSLCertVerificationError() as failure:
+                return _refused(
+                    self.url, f"its certificate is not accepted ({failure}); add {CA} to the Secret"
+                )
+            case ssl.SSLError() as failure:
+                return _refused(self.url, f"TLS fails ({failure}); check whether it speaks https")
+        if isinstance(error, exceptions.MlflowException) and (
+            isinstance(error, exceptions.RestException) or error.error_code == "INVALID_PARAMETER_VALUE"
+        ):
+            return _refused(self.url, _shorten(error.message), error.error_code)
+        if (response := getattr(error, "response", None)) is not None:  # of an upload
+            return _refused(self.url, _shorten(response.text))
+        if any(isinstance(cause, OSError) for cause in causes):
+            # Only the innermost error is certain not to contain the proxy's URL with its password.
+            return _unreachable(self.url, _shorten(str(causes[-1])))
+        return _not_mlflow(self.url, _shorten(str(error)))
+
+    def _explain_status(self, status: int, detail: str) -> TrackerFailed:
+        if status < 400:
+            return _refused(self.url, f"it redirects to {_shorten(detail)}; use that address")
+        if status == 401:
+            user, password, token = mlflow_requests.CREDENTIALS
+            return _refused(self.url, f"it requires credentials: set {user} and {password}, or {token}")
+        if status == 403:
+            return _refused(
+                self.url,
+                f"it forbids the request ({_shorten(detail)}); let the user edit the experiment, or "
+                f"start the server with --allowed-hosts {urllib.parse.urlsplit(self.url).netloc}",
+            )
+        return _unreachable(self.url, f"status {status}: {_shorten(detail)}")
+
+
+_DECISIVE: Final = (mlflow_requests.RejectedError, http_requests.TooLarge, ssl.SSLError)
 
 
 @contextlib.asynccontextmanager
 async def connect(url: str, credentials: Mapping[str, str]) -> AsyncIterator[Client]:
-    """Yield a client. credentials: the values of a Secret, or environment variables, with MLflow's names.
+    """Yield a client for a server. While it is open, the environment has only Hanse's settings for MLflow.
 
-    Raises: TrackerFailed.
+    Args:
+        credentials: The values of a Secret, or environment variables, with MLflow's names.
+
+    Raises: TrackerFailed, OSError.
     """
+    address = urllib.parse.urlsplit(url.rstrip("/"))
+    url = address._replace(netloc=address.netloc.rpartition("@")[2]).geturl()
+    with tempfile.TemporaryDirectory(prefix="hanse-tracker-") as scratch:
+        try:
+            proxy = http_requests.proxy_for(url, os.environ)
+            mlflow_requests.build_authorization(credentials)
+            settings = {
+                **FIXED_SETTINGS,
+                **{name: credentials[name] for name in mlflow_requests.CREDENTIALS if name in credentials},
+                **_choose_trusted(credentials.get(CA, ""), pathlib.Path(scratch)),
+                "MLFLOW_HTTP_REQUEST_TIMEOUT": str(max(1, int(ANSWER_SECONDS))),
+                "all_proxy" if proxy else "no_proxy": proxy or "*",
+            }
+            await asyncio.to_thread(_check_reachable, url, proxy)
+        except (ValueError, ssl.SSLError) as error:
+            why = f"{CA} has no certificate; save it as PEM" if isinstance(error, ssl.SSLError) else error
+            sentence = f"The settings for MLflow cannot be used: {why}."
+            raise TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence) from error
+        with _environment(settings):
+            yield Client(url)
+
+
+def _choose_trusted(authorities: str, scratch: pathlib.Path) -> dict[str, str]:
+    """Return the setting for these certificates, or else for the system's. Raises: ssl.SSLError, OSError.
+
+    Without the setting, requests would trust only certifi's list, which has no company's own CA.
+    """
+    if certificates := authorities.encode("ascii", errors="ignore").decode():
+        ssl.create_default_context(cadata=certificates)
+        (scratch / CA).write_text(certificates)
+        return {CA_FILE: str(scratch / CA)}
+    system = ssl.get_default_verify_paths()
+    place = system.cafile or system.capath
+    return {CA_FILE: place} if place else {}
+
+
+def _check_reachable(url: str, proxy: str | None) -> None:
+    """Fail within CONNECT_SECONDS if nothing accepts connections. MLflow would wait for ANSWER_SECONDS."""
+    peer = urllib.parse.urlsplit(proxy or url)
+    port = peer.port or (443 if peer.scheme == "https" else 80)
     try:
-        address = urllib.parse.urlsplit(url)
-        user, _, host = address.netloc.rpartition("@")
-        url = address._replace(netloc=host).geturl()  # messages must not show a password
-        headers = _authorization(credentials, urllib.parse.unquote(user))
-        proxy = http_requests.proxy_for(url, os.environ)
-        authorities = credentials.get(CA, "").encode("ascii", errors="ignore").decode()
-        trusted = ssl.create_default_context(cadata=authorities) if authorities else True
-    except (ValueError, ssl.SSLError) as error:
-        why = f"{CA} has no certificate; save it as PEM" if isinstance(error, ssl.SSLError) else error
-        sentence = f"The settings for MLflow cannot be used: {why}."
-        raise TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence) from error
-    connector = aiohttp.TCPConnector(ssl=trusted, keepalive_timeout=IDLE_SECONDS)
-    async with aiohttp.ClientSession(proxy=proxy, connector=connector) as session:
-        yield Client(session, url, headers)
-    await asyncio.sleep(0)  # let the connections close
+        socket.create_connection((peer.hostname, port), CONNECT_SECONDS).close()
+    except OSError as error:
+        raise _unreachable(url, f"the proxy does not respond: {error}" if proxy else str(error)) from error
 
 
-def _authorization(credentials: Mapping[str, str], user: str) -> dict[str, str]:
-    """Return the header, if any. user: NAME:PASSWORD from the URL, which counts last. Raises: ValueError."""
-    if token := credentials.get(TOKEN, "").strip():
-        if not token.isprintable():
-            raise ValueError(f"{TOKEN} has a line break or a control character; remove it")
-        return {"Authorization": f"Bearer {token}"}
-    if name := credentials.get(USERNAME, "").strip():
-        user = f"{name}:{credentials.get(PASSWORD, '').strip()}"
-    return {"Authorization": f"Basic {base64.b64encode(user.encode()).decode()}"} if user else {}
+@contextlib.contextmanager
+def _environment(settings: Mapping[str, str]) -> Iterator[None]:
+    """Replace all variables for MLflow and proxies, so that MLFLOW_TRACKING_INSECURE_TLS has no effect."""
+    replaced = [name for name in os.environ if name.startswith("MLFLOW_") or name.lower().endswith("_proxy")]
+    previous = {name: os.environ.pop(name) for name in replaced}
+    os.environ.update(settings)
+    try:
+        yield
+    finally:
+        for name in settings:
+            os.environ.pop(name, None)
+        os.environ.update(previous)
 
 
-@dataclasses.dataclass(frozen=True)
-class _Ignoring:
-    """Like contextlib.suppress, for one of MLflow's error codes."""
-
-    code: str
-
-    def __enter__(self) -> None:
-        pass
-
-    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> bool:
-        return isinstance(error, TrackerFailed) and error.code == self.code
-
-
-def _run(answer: mlflow_answers.Run) -> Run:
-    tags, parameters = (answer.data.tags, answer.data.params) if answer.data else (None, None)
-    return Run(
-        id=answer.info.run_id,
-        experiment=answer.info.experiment_id,
-        artifacts=answer.info.artifact_uri,
-        tags={tag.key: tag.value or "" for tag in tags or ()},
-        parameters=frozenset(parameter.key for parameter in parameters or ()),
-    )
+@contextlib.contextmanager
+def _as_file(name: str, content: bytes | pathlib.Path) -> Iterator[pathlib.Path]:
+    """Yield a temporary file with this name, because MLflow names an artifact after its local file."""
+    with tempfile.TemporaryDirectory(prefix="hanse-tracker-") as directory:
+        file = pathlib.Path(directory, name)
+        if isinstance(content, bytes):
+            file.write_bytes(content)
+        else:
+            content.open("rb").close()  # an unreadable file must not look like a fault of the server
+            file.symlink_to(content.absolute())
+        yield file
 
 
-def _pairs(values: Mapping[str, str] | None) -> list[dict[str, str]]:
-    return [{"key": key, "value": value} for key, value in (values or {}).items()]
+@contextlib.contextmanager
+def _unless_it_exists() -> Iterator[None]:
+    try:
+        yield
+    except TrackerFailed as error:
+        if error.code != _EXISTS:
+            raise
 
 
-def _short(text: str) -> str:
+def _list_causes(error: BaseException | None) -> Iterator[BaseException]:
+    while error is not None:
+        yield error
+        error = error.__cause__ or error.__context__
+
+
+def _convert_run(run: Any) -> Run:
+    info = run.info
+    return Run(info.run_id, info.experiment_id, info.artifact_uri, run.data.tags, frozenset(run.data.params))
+
+
+def _quote(value: str) -> str:
+    """Return a string literal for a search filter, which has no escape for a quote."""
+    return "'{}'".format(value.replace("'", ""))
+
+
+def _not_mlflow(url: str, why: str) -> TrackerFailed:
+    sentence = f"{url} is not an MLflow server: {why.rstrip('.')}. Check the address."
+    return TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence)
+
+
+def _unreachable(url: str, why: str) -> TrackerFailed:
+    sentence = f"MLflow at {url} cannot be reached: {why.rstrip('.')}. Start it, or correct its address."
+    return TrackerFailed(reasons.TrainingReason.TRACKER_UNREACHABLE, sentence)
+
+
+def _refused(url: str, why: str, code: str = "") -> TrackerFailed:
+    sentence = f"MLflow at {url} rejects the data: {why.rstrip('.')}."
+    return TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence, code)
+
+
+def _shorten(text: str, maximum_characters: int = 300) -> str:
     line = " ".join(text.split())
-    return line if len(line) <= MAXIMUM_DETAIL_CHARACTERS else f"{line[:MAXIMUM_DETAIL_CHARACTERS]} …"
+    return line if len(line) <= maximum_characters else f"{line[:maximum_characters]} …"

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import datetime as dt
 import json
-import math
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
@@ -38,6 +37,7 @@ MAXIMUM_VALUE_CHARACTERS: Final = 5000
 """Older servers reject longer tags, newer ones cut parameters at 6,000 characters."""
 
 _ENVIRONMENT: Final = "python_env.yaml"
+_CONDA_ENVIRONMENT: Final = "conda.yaml"
 _REQUIREMENT: Final = re.compile(r"\w(?!.* -)[^@/\\\r\n]*")
 _HANSE: Final = re.compile(r"hanse(?![\w.-])", re.IGNORECASE)
 """No package index has Hanse, so anybody could publish a package with this name."""
@@ -102,7 +102,7 @@ def metrics(record: round_history.Round, default_time: float) -> list[dict[str, 
         ((record.started_at + (record.seconds or 0.0)) if record.started_at else default_time) * 1000
     )
     return [
-        {"key": name_of(name), "value": _number(value), "timestamp": moment, "step": record.round}
+        {"key": name_of(name), "value": float(value), "timestamp": moment, "step": record.round}
         for name, value in values_of(record).items()
     ]
 
@@ -122,7 +122,7 @@ def parameters(values: Mapping[str, Any]) -> dict[str, str]:
 
 
 def note_tags(name: str, note: str, user_tags: Sequence[str]) -> dict[str, str]:
-    """Return the tags for a run's name, note and tags. Empty texts leave what MLflow has."""
+    """Return the tags for a run's name, note and tags. Empty ones are omitted, so MLflow keeps its own."""
     values = {"mlflow.runName": name, "mlflow.note.content": note, USER_TAGS: ", ".join(user_tags)}
     return {key: _text(value) for key, value in values.items() if value}
 
@@ -134,7 +134,8 @@ def has_predictor(project: Mapping[str, Any]) -> bool:
 def dependencies(project: Mapping[str, Any]) -> tuple[list[str], list[str]]:
     """Return the app's dependencies that MLflow may install, and the names of the others.
 
-    pip would also take options and URLs.
+    Only packages from an index are installable. pip would also accept an option or a URL in such a line,
+    which could install anything or contain a password.
     """
     declared = _entry(project, "project", "dependencies")
     installable, left_out = [], []
@@ -171,7 +172,14 @@ def pyfunc_files(
         "build_dependencies": ["pip"],
         "dependencies": ["-r requirements.txt"],
     }
+    # MLflow reads this file for conda, and also when it builds an image with virtualenv.
+    conda = {
+        "name": "mlflow-env",
+        "channels": ["conda-forge"],
+        "dependencies": [f"python={python['python']}", "pip", {"pip": requirements}],
+    }
     return {
+        _CONDA_ENVIRONMENT: yaml.safe_dump(conda).encode(),
         "requirements.txt": "".join(f"{line}\n" for line in requirements).encode(),
         _ENVIRONMENT: yaml.safe_dump(python).encode(),
         **{f"{_CODE_DIRECTORY}/{path}": source for path, source in loader.files.items()},
@@ -232,10 +240,11 @@ def _are_columns(tensors: Sequence[Mapping[str, Any]]) -> bool:
 
 
 def _column(tensor: Mapping[str, Any], *, is_any: bool) -> dict[str, Any]:
-    """Without a file, all inputs are `any`, and the loader converts them.
+    """Return a column of the signature.
 
-    MLflow refuses the input 63 for a `double`. And before 3.17, it pairs values from different rows of a
-    sorted data frame if only some columns are `any`.
+    Unless a model takes a file, all its inputs have the type `any`, and the loader converts them, because
+    MLflow refuses the integer 63 for a `double`. It must be all or none: if only some columns are `any`,
+    MLflow before 3.17 pairs values from different rows of a sorted data frame.
     """
     column_type = "any" if is_any else _COLUMN_TYPES.get(tensor["tensor-spec"]["dtype"], "long")
     return {"name": tensor["name"], "type": column_type, "required": True}
@@ -271,7 +280,7 @@ def ml_model(
         document["flavors"]["python_function"] = {
             "loader_module": loader.module,
             "code": _CODE_DIRECTORY,
-            "env": {"virtualenv": _ENVIRONMENT},
+            "env": {"conda": _CONDA_ENVIRONMENT, "virtualenv": _ENVIRONMENT},
             "python_version": _entry(card, "configuration", "versions", "python") or "3.11",
         }
     if declared:
@@ -312,13 +321,6 @@ def _tensor(name: str, about: Any) -> dict[str, Any]:
         f'[tool.hanse.signature]: {name} is {about!r}; write "FP64" or ["FP32", [-1, 28, 28]]; '
         f"the types are {', '.join(_TYPES)}"
     )
-
-
-def _number(value: float) -> float | str:
-    """Return a number for JSON, which has no NaN and no infinity. MLflow reads these names."""
-    if math.isfinite(value):
-        return value
-    return "NaN" if math.isnan(value) else "Infinity" if value > 0 else "-Infinity"
 
 
 def _text(value: Any) -> str:

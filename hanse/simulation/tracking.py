@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
-import os
 import re
 import shlex
 import time
@@ -13,7 +12,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from coordinator.tracker import export, mlflow_client, run_files, wandb_export
+from coordinator.tracker import export, mlflow_requests, run_files, wandb_export, worker
 from federation.api.training import TRACKER_PATTERN
 from federation.models.training_view import Training
 from hanse.apps import cache
@@ -22,6 +21,7 @@ from hanse.results.outcomes import REPORT_FILE
 from hanse.session import suggestions
 from hanse.session.errors import Failed, Refused
 from hanse.session.session import Session
+from hanse.simulation import tracker_process
 from hanse.simulation.local import scenario
 
 FILE = "tracking.json"
@@ -32,16 +32,13 @@ INTERVAL_SECONDS = 2.0
 SHARE_OF_TIME = 0.1
 """While a simulation runs, logging takes at most this share of the time."""
 
-CERTIFICATES = "MLFLOW_TRACKING_SERVER_CERT_PATH"
-"""MLflow's name for the variable with a file of trusted certificates."""
-
 
 def check(url: str, option: str) -> None:
     """Raise Refused if this cannot be the address of a server."""
     if "@" in url:
         raise Refused(
-            f"{option}: put no password into the URL; set {mlflow_client.USERNAME} and "
-            f"{mlflow_client.PASSWORD} instead"
+            f"{option}: put no password into the URL; set {mlflow_requests.USERNAME} and "
+            f"{mlflow_requests.PASSWORD} instead"
         )
     if url.startswith(wandb_export.SCHEME):
         try:
@@ -57,17 +54,27 @@ async def follow(results: Path, url: str, plan: scenario.Scenario) -> None:
     if url.startswith(wandb_export.SCHEME):  # its package would block the event loop
         return
     configuration = scenario.configuration(plan)
-    while True:
-        began = time.monotonic()
-        if Training(live_status.read(results).get("training", {})).started_at:
-            with contextlib.suppress(mlflow_client.TrackerFailed, OSError):
-                await _export(results, url, configuration)
-        await asyncio.sleep(max(INTERVAL_SECONDS, (time.monotonic() - began) / SHARE_OF_TIME))
+    with contextlib.suppress(OSError):
+        async with tracker_process.start() as tracker:
+            is_first = True
+            while True:
+                began = time.monotonic()
+                pause = INTERVAL_SECONDS
+                if Training(live_status.read(results).get("training", {})).started_at:
+                    with contextlib.suppress(Failed, OSError):
+                        await tracker.export(_build_request(results, url, configuration))
+                    if not is_first:  # the first export also waits for MLflow to be imported
+                        pause = max(pause, (time.monotonic() - began) / SHARE_OF_TIME)
+                    is_first = False
+                await asyncio.sleep(pause)
 
 
 def finish(session: Session, results: Path, url: str) -> dict[str, str]:
-    """Log what a finished simulation's tracker lacks. Return `url` of the run and `message`; one may be
-    empty.
+    """Send the tracker what it does not have yet of a finished simulation.
+
+    Returns:
+        The `url` of the run in the tracker, which is empty if the export has failed, and a `message` that
+        says what is missing there, which is empty if nothing is.
     """
     target = []
     try:
@@ -82,7 +89,7 @@ def finish(session: Session, results: Path, url: str) -> dict[str, str]:
             logged = session.complete(_export(results, url, configuration))
     except asyncio.CancelledError:
         raise KeyboardInterrupt from None
-    except (mlflow_client.TrackerFailed, wandb_export.ExportFailed, OSError) as error:
+    except (Failed, wandb_export.ExportFailed, OSError) as error:
         again = suggestions.command("track", shlex.quote(earlier_runs.shown(results)), *target)
         return {"url": "", "message": f"{str(error).rstrip('.')}. To log the run later: {again}"}
     return {"url": logged.url, "message": logged.note}
@@ -98,25 +105,30 @@ def text(result: dict[str, str]) -> str:
 
 
 async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> export.Logged:
-    """Send what the tracker lacks of a simulation. Raises: TrackerFailed, OSError."""
+    """Run one export in a new process. Raises: Failed, OSError."""
+    async with tracker_process.start() as tracker:
+        return await tracker.export(_build_request(results, url, configuration))
+
+
+def _build_request(results: Path, url: str, configuration: Mapping[str, Any]) -> worker.Request:
     record = records.read(results)
     named = (record.training.spec.get("tracking") or {}).get("mlflow") or {}
     target = export.Target.of(
         record.training.full_name, named.get("experiment"), named.get("registeredModel")
     )
-    async with mlflow_client.connect(url, _credentials()) as client:
-        return await export.export(client, target, record, results, configuration, cache.root() / "blobs")
-
-
-def _credentials() -> dict[str, str]:
-    """Return the user's environment, with the trusted certificates that it names. Raises: OSError."""
-    file = os.environ.get(CERTIFICATES)
-    certificates = {mlflow_client.CA: Path(file).read_text(encoding="utf-8")} if file else {}
-    return {**os.environ, **certificates}
+    return worker.Request(
+        url=url,
+        target=target,
+        training=dict(record.training.resource),
+        notes=record.notes,
+        directory=results.absolute(),
+        configuration=dict(configuration),
+        blobs=cache.root() / "blobs",
+    )
 
 
 def log(session: Session, run: Path, to: str = "") -> dict[str, str]:
-    """Like `finish`, for the tracker `to` or the one that the run had. Raises: Refused, Failed."""
+    """Log a finished run in the tracker `to`, or else in its previous one. Raises: Refused, Failed."""
     url = to or earlier_runs.read_json(run / FILE).get("url", "")
     if not url:
         raise Refused(f"{run}: this run was not tracked; pass the MLflow server with --to URL")

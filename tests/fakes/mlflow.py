@@ -61,6 +61,8 @@ class Server:
                 self.files[urllib.parse.unquote(path.partition("/artifacts/")[2])] = body
                 return {}
             name = path.partition("/api/2.0/mlflow/")[2]
+            if not name:  # as an older server, it does not describe its features
+                raise Refused("ENDPOINT_NOT_FOUND", 404)
             answer: Callable[..., dict[str, Any]] = getattr(self, f"_{re.sub('[/-]', '_', name)}")
             return answer(**(query if method == "GET" else json.loads(body)))
 
@@ -78,9 +80,9 @@ class Server:
         return {"experiment_id": self.experiments[name]}
 
     def _runs_create(
-        self, experiment_id: str, run_name: str, start_time: int, tags: list[dict[str, str]]
+        self, experiment_id: str, run_name: str, start_time: int, tags: list[dict[str, str]], user_id: str
     ) -> dict[str, Any]:
-        assert experiment_id in self.experiments.values() and start_time > 0
+        assert experiment_id in self.experiments.values() and start_time > 0 and user_id == "unknown"
         run = f"run{next(self._numbers)}"
         self.runs[run] = {
             "name": run_name,
@@ -126,9 +128,9 @@ class Server:
         run["tags"] |= {tag["key"]: tag["value"] for tag in tags or ()}
         return {}
 
-    def _runs_update(self, run_id: str, status: str, end_time: int) -> dict[str, Any]:
+    def _runs_update(self, run_id: str, run_uuid: str, status: str, end_time: int) -> dict[str, Any]:
         self.runs[run_id] |= {"status": status, "ended": end_time}
-        return {}
+        return {"run_info": self._run(run_uuid)["info"]}
 
     def _registered_models_create(self, name: str) -> dict[str, Any]:
         if name in self.models:
@@ -137,7 +139,7 @@ class Server:
         return {}
 
     def _model_versions_search(self, filter: str, max_results: str) -> dict[str, Any]:
-        match = re.fullmatch(r"name='([^']+)' and run_id='([^']+)'", filter)
+        match = re.fullmatch(r"name='([^']+)' and run_id='([^']+)'( AND tag\..*prompt.*)?", filter)
         assert match, filter
         return {
             "model_versions": [version for version in self.models[match[1]] if version["run_id"] == match[2]]
@@ -155,7 +157,12 @@ class Server:
             key: [{"key": entry_key, "value": value} for entry_key, value in run[field].items()]
             for key, field in (("tags", "tags"), ("params", "parameters"))
         }
-        info = {"run_id": name, "experiment_id": experiment, "artifact_uri": artifacts}
+        info = {
+            "run_id": name,
+            "experiment_id": experiment,
+            "artifact_uri": artifacts,
+            "lifecycle_stage": "active",
+        }
         return {"info": info, "data": {key: value for key, value in pairs.items() if value}}
 
 

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
-from tests.fakes import mlflow
+import hanse
+from hanse.results import live_status
+from hanse.simulation import tracking
+from hanse.simulation.local import scenario
+from tests.fakes import finished_runs, mlflow
 from tests.process import federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -34,3 +41,41 @@ def test_a_simulation_is_logged_when_its_tracker_is_back(tmp_path: Path) -> None
         assert logged["status"] == "FINISHED"
         assert logged["parameters"]["rounds"] == "2"
         assert [version["version"] for version in server.models["lab.tiny"]] == ["1"]
+
+
+def test_the_process_of_a_notebook_imports_neither_mlflow_nor_pyarrow(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    finished_runs.write("a", {}, {"auc": 0.8})
+    program = (
+        "import sys, edge_agent.parts.partitioning, hanse.partitions.table_parts, hanse.cli.root\n"
+        "hanse.cli.root.app(['track', 'a', '--to', sys.argv[1]], standalone_mode=False)\n"
+        "assert not {'mlflow', 'pyarrow'} & set(sys.modules)"
+    )
+    with mlflow.serve() as server:
+        subprocess.run([sys.executable, "-c", program, server.url], check=True)
+    assert [run["status"] for run in server.runs.values()] == ["FINISHED"]
+
+
+async def test_a_followed_run_is_logged_again_when_it_changes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(tracking, "INTERVAL_SECONDS", 0.05)
+    federations.SimulationFiles(federations.honest(2)).write(tmp_path / "scenario")
+    plan = scenario.read(tmp_path / "scenario")
+    results = finished_runs.write("a", {}, {"auc": 0.8})
+    status = live_status.read(results)
+    status["training"]["status"]["startedAt"] = "2026-01-01T09:00:00Z"
+    (results / live_status.FILE).write_text(json.dumps(status))
+    with mlflow.serve() as server:
+        following = asyncio.create_task(tracking.follow(results, server.url, plan))
+        for name in ("draft", "final"):
+            await asyncio.to_thread(hanse.run("a").edit, name=name)
+            while name not in [run["tags"].get("mlflow.runName") for run in server.runs.copy().values()]:
+                assert not (await asyncio.wait([following], timeout=0.05))[0]
+        following.cancel()
+        with pytest.raises(asyncio.CancelledError):
+            await following
+    assert len(server.runs) == 1

@@ -12,7 +12,7 @@ import pytest
 import safetensors.numpy
 import yaml
 
-from coordinator.tracker import export, mlflow_client, mlflow_records
+from coordinator.tracker import export, mlflow_client, mlflow_records, mlflow_requests
 from federation.models import round_history
 from federation.models.runs import Record
 from tests.fakes import mlflow
@@ -149,10 +149,10 @@ async def test_a_server_with_users(tmp_path: pathlib.Path) -> None:
     """Without credentials the error names the variables."""
     record(tmp_path, a_round(1))
     with mlflow.serve(password="s3cret") as server:
-        with pytest.raises(mlflow_client.TrackerFailed, match=mlflow_client.USERNAME) as failed:
+        with pytest.raises(mlflow_client.TrackerFailed, match=mlflow_requests.USERNAME) as failed:
             await send(server, RUNNING, tmp_path)
         assert failed.value.reason == "TrackerRefused"
-        variables = {mlflow_client.USERNAME: "hanse", mlflow_client.PASSWORD: "s3cret\n"}
+        variables = {mlflow_requests.USERNAME: "hanse", mlflow_requests.PASSWORD: "s3cret\n"}
         assert (await send(server, RUNNING, tmp_path, **variables)).round == 1
 
 

@@ -11,6 +11,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import yaml
 from typer import testing
 
 import hanse
@@ -38,6 +39,7 @@ def track(url: str) -> testing.Result:
     return testing.CliRunner().invoke(app, ["track", "a", "--to", url])
 
 
+@pytest.mark.slow
 def test_mlflow_gets_notes_and_model_settings_and_follows_edits() -> None:
     with mlflow.serve() as server:
         track(server.url)
@@ -51,6 +53,7 @@ def test_mlflow_gets_notes_and_model_settings_and_follows_edits() -> None:
         assert (run["tags"]["mlflow.runName"], run["tags"]["hanse.tags"]) == ("final", "paper")
 
 
+@pytest.mark.slow
 def test_the_loader_of_a_model_needs_only_its_requirements(tmp_path: Path) -> None:
     """No index has a package `hanse`, so anybody could publish one."""
     with mlflow.serve() as server:
@@ -68,6 +71,8 @@ def test_the_loader_of_a_model_needs_only_its_requirements(tmp_path: Path) -> No
     # arro3 is several packages, and pydantic brings its core.
     assert packages - {"arro3", "pydantic_core"} | {"arro3_io", "arro3_compute"} <= required
     assert "hanse" not in requirements
+    conda = yaml.safe_load((tmp_path / flavor["env"]["conda"]).read_text())
+    assert conda["dependencies"][-1] == {"pip": requirements.splitlines()}
 
 
 def test_a_run_predicts_and_has_its_logs() -> None:
@@ -90,6 +95,7 @@ def test_models_of_earlier_releases_are_loaded_by_hanse(tmp_path: Path) -> None:
         load(str(tmp_path))
 
 
+@pytest.mark.slow
 def test_the_logged_folder_is_a_pyfunc_model(tmp_path: Path, caplog: pytest.LogCaptureFixture) -> None:
     with mlflow.serve() as server:
         track(server.url)

@@ -49,6 +49,7 @@ def unreadable(path: Path) -> Iterator[None]:
         yield
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["first try (2026)", LATIN_1], ids=["brackets", "latin-1"])
 def test_commands_take_every_name_in_the_list(name: str) -> None:
     older_run(name)
@@ -67,6 +68,7 @@ def test_commands_take_every_name_in_the_list(name: str) -> None:
         assert len(tracker.runs) == 1
 
 
+@pytest.mark.slow
 def test_a_run_of_an_older_release_has_its_rounds() -> None:
     older_run("kept")
     result = terminal.hanse("trainings", "rounds", "kept", "-o", "json")
