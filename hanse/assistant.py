@@ -41,9 +41,11 @@ INSTRUCTIONS = (
 )
 
 _READS = ToolAnnotations(read_only_hint=True, open_world_hint=False)
-_CHANGES = ToolAnnotations(
+_RESUMES = ToolAnnotations(
     read_only_hint=False, destructive_hint=False, idempotent_hint=True, open_world_hint=False
 )
+_SUSPENDS = _RESUMES.model_copy(update={"destructive_hint": True})
+"""Suspending stops all pods, so the clients lose their work on the current round."""
 _WORKS = training_status.ACTIVE_STATES | {reasons.ClusterState.COMPLETED}
 
 Name = Annotated[str, pydantic.Field(description="The training, as NAMESPACE/NAME.")]
@@ -131,7 +133,7 @@ def server(session: Session, *, changes: bool = False) -> MCPServer[Any]:
 
 
 def _add_changes(mcp_server: MCPServer[Any], session: Session) -> None:
-    @mcp_server.tool(annotations=_CHANGES)
+    @mcp_server.tool(annotations=_SUSPENDS)
     async def suspend_training(
         training: Name, answer: Annotated[ElicitationResult[Answer], Resolve(_before_suspending)]
     ) -> str:
@@ -140,7 +142,7 @@ def _add_changes(mcp_server: MCPServer[Any], session: Session) -> None:
         await _result(trainings.set_suspended(session, training, suspended=True))
         return f"{training} is suspended."
 
-    @mcp_server.tool(annotations=_CHANGES)
+    @mcp_server.tool(annotations=_RESUMES)
     async def resume_training(
         training: Name, answer: Annotated[ElicitationResult[Answer], Resolve(_before_resuming)]
     ) -> str:

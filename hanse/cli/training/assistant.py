@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import signal
 from typing import Annotated
 
 import typer
 
 from hanse.cli.common import options
 from hanse.session.errors import Refused
+from hanse.session.session import Session
 
 
 def serve(
@@ -36,4 +38,12 @@ def serve(
             raise
         raise Refused("the package mcp is missing; install it with `pip install 'hanse[mcp]'`") from error
 
-    session.run(lambda hub: assistant.server(hub, changes=allow_changes).run_stdio_async())
+    async def serve_hub(hub: Session) -> None:
+        # A cancellation would wait for the thread that reads standard input, which may stay open forever.
+        # The command holds nothing that needs a clean-up, so a signal ends it directly.
+        for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+            if signal.getsignal(number) is not signal.SIG_IGN:
+                signal.signal(number, signal.SIG_DFL)
+        await assistant.server(hub, changes=allow_changes).run_stdio_async()
+
+    session.run(serve_hub)

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
 import pathlib
+import signal
 import sys
 from collections.abc import AsyncIterator
 from typing import Any
@@ -128,6 +130,10 @@ async def test_a_change_needs_the_users_confirmation(hub: api_server.ApiServer, 
             assistant.server(Session().with_api(api), changes=True), mode=mode, elicitation_callback=answer
         ) as connected,
     ):
+        hints = {tool.name: tool.annotations for tool in (await connected.list_tools()).tools}
+        assert [name for name, hint in hints.items() if hint and hint.destructive_hint] == [
+            "suspend_training"
+        ]
         running = {"training": "cardiology/running"}
         refused = await connected.call_tool("suspend_training", running)
         assert refused.is_error and "Nothing was changed" in str(refused.content)
@@ -148,3 +154,25 @@ async def test_an_assistant_starts_the_command(hub: api_server.ApiServer) -> Non
     async with mcp.Client(mcp.stdio_client(command)) as connected:
         assert {tool.name for tool in (await connected.list_tools()).tools} == READS
         assert len(await ask(connected, "list_trainings", namespace="cardiology")) == 2
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+async def test_a_signal_ends_the_command_while_its_input_is_open(
+    hub: api_server.ApiServer, number: signal.Signals
+) -> None:
+    if signal.getsignal(number) is signal.SIG_IGN:
+        pytest.skip("the tests run in the background, so their processes ignore this signal")
+    words = ["-m", "hanse.cli.main", "mcp", "--kubeconfig", str(hub.kubeconfig)]
+    pipe = asyncio.subprocess.PIPE
+    command = await asyncio.create_subprocess_exec(sys.executable, *words, stdin=pipe, stdout=pipe)
+    assert command.stdin is not None and command.stdout is not None
+    try:
+        command.stdin.write(b'{"jsonrpc": "2.0", "id": 1, "method": "ping"}\n')
+        assert json.loads(await command.stdout.readline())["id"] == 1
+        command.send_signal(number)
+        assert await asyncio.wait_for(command.stdout.read(), 120) == b""
+    finally:
+        command.stdin.close()
+        code = await command.wait()
+    assert code == -number
