@@ -58,10 +58,13 @@ class Edge(Protocol):
         """Return the user's name; empty if it is not known."""
 
     async def app(self, digest: str) -> app_reviews.App | None:
-        """Return an app that waits or was approved, if the edge has it. Also raises AppError."""
+        """Return an app that waits, was approved or has run, if the edge has it. Also raises AppError."""
 
     async def audit_log(self, scratch: Path) -> audit_sources.Source:
         """Return the audit log, without starting a pod. scratch: a directory for a copy."""
+
+    def has_begun_log(self) -> bool:
+        """Whether something other than its heads shows that the audit log has had lines."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -109,6 +112,10 @@ class OnCluster:
 
     async def audit_log(self, scratch: Path) -> audit_sources.Source:
         return await audit_sources.download(self.session, self.namespace, scratch / "lines", needs_gate=True)
+
+    def has_begun_log(self) -> bool:
+        """The head in the policies' statuses outlasts the log's files."""
+        return False
 
 
 def run(

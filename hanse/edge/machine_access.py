@@ -17,8 +17,9 @@ from edge_agent.agent.machine import agent_status, disk, owner_rules
 from edge_agent.agent.owner import owner_objects, owner_report
 from edge_agent.policy import overlaps
 from federation.api import conditions, dataset, meta, policy, reasons
+from federation.audit import files as audit_files
 from federation.kube import client
-from federation.system import durable
+from federation.system import durable, strict_paths
 from hanse.edge import machines
 from hanse.edge.audit import audit_sources
 from hanse.edge.membership import edge_manifests, leaving
@@ -142,6 +143,10 @@ class OnMachine:
 
     async def audit_log(self, scratch: Path) -> audit_sources.Source:
         return audit_sources.of_machine(self.machine)
+
+    def has_begun_log(self) -> bool:
+        """The log's private key is made for its first line, and is not in the log's directory."""
+        return strict_paths.exists(self.machine.at.agent.gate_state / audit_files.PRIVATE_KEY)
 
     def trainings(self) -> list[str]:
         """Return those that use a dataset now."""

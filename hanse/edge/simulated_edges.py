@@ -16,14 +16,20 @@ from pathlib import Path
 
 from edge_agent.agent.owner import owner_report
 from federation.api import sentences
+from federation.api.reasons import ClusterState
 from federation.api.text import yaml_text
+from federation.apps import bundle
+from federation.apps import errors as app_errors
+from federation.audit import files as audit_files
 from federation.kube import client
+from federation.models.training_view import Training
 from federation.system import durable
+from hanse.display import failure_report
 from hanse.edge import access
 from hanse.edge.audit import audit_sources
 from hanse.edge.membership import edge_manifests
 from hanse.edge.reviews import app_reviews
-from hanse.results import edge_reports, outcomes
+from hanse.results import earlier_runs, edge_reports, outcomes
 from hanse.session.errors import Refused
 from hanse.session.session import Session
 
@@ -86,20 +92,33 @@ class Simulated:
             return ""
 
     async def app(self, digest: str) -> app_reviews.App | None:
-        try:
-            archive = owner_report.app_file(self._report().apps_directory, digest).read_bytes()
-        except FileNotFoundError:
-            return None
-        return app_reviews.of_archive(archive, digest)
+        """The agent's copy is removed with the run, and exists only if the app has needed an approval."""
+        for path in (
+            owner_report.app_file(self._report().apps_directory, digest),
+            self.run / outcomes.APP_FILE,
+        ):
+            with contextlib.suppress(FileNotFoundError):
+                if app := app_reviews.of_archive(path.read_bytes(), digest):
+                    return app
+        if directory := failure_report.app_directory(earlier_runs.training_of(self.run)):
+            with contextlib.suppress(OSError, app_errors.AppError):  # the user has changed or removed it
+                return app_reviews.of_archive(bundle.pack(Path(directory)).data, digest)
+        return None
 
     async def audit_log(self, scratch: Path) -> audit_sources.Source:
         live = self._report().audit_directory
         directory = live if self.is_live and live.is_dir() else self.run / outcomes.AUDIT_LOGS / self.name
         if directory.is_dir():
             return audit_sources.in_directory(self.name, directory)
-        if not self.is_live:
-            raise Refused("this run has left no audit log, as after it was killed")
         return audit_sources.Source(self.name, [])
+
+    def has_begun_log(self) -> bool:
+        """The log's private key is made for its first line. After the run, only its status can tell."""
+        if self.is_live:
+            return (self._report().audit_directory.parent / audit_files.PRIVATE_KEY).exists()
+        members = Training(earlier_runs.training_of(self.run)).clusters
+        asked = [member.name for member in members if member.round or member.state != ClusterState.EXCLUDED]
+        return self.name in asked or not members
 
     def _report(self) -> owner_report.Report:
         choices = edge_reports.names(self.run)

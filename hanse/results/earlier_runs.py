@@ -56,6 +56,25 @@ def below(parent: Path) -> Listing:
     return Listing(directories, [reason for reason in reasons.values() if reason])
 
 
+def list_versions(parent: Path) -> tuple[dict[str, int], str]:
+    """Return by path a number for each directory in `parent`, and why it cannot be listed, if so.
+
+    The number changes with the directory's permissions, and when a file in it is added, replaced or removed.
+    """
+    versions = {}
+    try:
+        with os.scandir(parent) as entries:
+            for entry in entries:
+                try:
+                    if entry.is_dir():
+                        versions[entry.path] = entry.stat().st_ctime_ns
+                except OSError:  # it was just removed; `suppress` would double the time
+                    continue
+    except OSError:
+        return {}, why_unreadable(parent)
+    return versions, ""
+
+
 def about_skipped(reasons: Sequence[str]) -> str:
     """Return one line for any number of skipped runs."""
     further = len(reasons) - _SHOWN_REASONS

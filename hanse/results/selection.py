@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import difflib
 import math
 import operator
@@ -13,7 +14,6 @@ from typing import Any
 from federation.api import metric_directions, sentences
 from federation.models import divergence
 from federation.models.runs import Record
-from federation.models.training_view import Training
 from hanse.display import tables
 from hanse.results import model_cards, setting_paths
 from hanse.session.errors import Refused
@@ -24,6 +24,59 @@ _COMPARISONS: Mapping[str, Callable[[Any, Any], bool]] = {
     "=": operator.eq, "<": operator.lt, ">": operator.gt, "~": operator.contains,
 }  # fmt: skip
 _CONDITION = re.compile(rf"([^<>=!~]+)({'|'.join(_COMPARISONS)})(?![<>=])(.*)", re.DOTALL)
+_TAG = "tag"
+"""In a condition, it stands for each tag of a run, unless a metric or a setting has this name."""
+
+
+@dataclasses.dataclass(frozen=True)
+class Condition:
+    """A comparison such as `auc>0.8`. option: what its errors begin with; may be empty."""
+
+    column: str
+    sign: str
+    operand: str
+    text: str
+    option: str
+
+    def bind(self, records: Sequence[Record]) -> Callable[[Record], bool]:
+        """Return the test of a run. records: all runs. It and the test raise Refused."""
+        if _means_tags(self.column, records):
+            combine = all if self.sign == "!=" else any
+            return lambda record: combine(map(self.accepts, record.notes.tags))
+        column = find_column(self.column, records, self.option)
+        if column == "state" and self.operand.casefold() == divergence.WORD.casefold():
+            return lambda record: self.accepts(record.shown_state)
+        return lambda record: self.accepts(value_of(record, column), is_rounded=column in record.metrics)
+
+    def accepts(self, value: Any, *, is_rounded: bool = False) -> bool:
+        """Whether a value meets it. is_rounded: the value also equals what a table shows. Raises: Refused."""
+        compare = _COMPARISONS[self.sign]
+        if value is None:
+            return self.sign == "!="
+        if self.sign == "~" or not _is_number(value):
+            operand = model_cards.shown(unicodedata.normalize("NFC", self.operand))
+            return compare(model_cards.shown(value, is_exact=True).casefold(), operand.casefold())
+        try:
+            number = float(self.operand)
+        except ValueError:
+            subject = f"{self.option} {self.text}".lstrip()
+            raise Refused(f"{subject}: {self.operand!r} is not a number such as 0.8") from None
+        if is_rounded and self.sign in ("=", "==", "!=") and sentences.number(value) == self.operand:
+            return self.sign != "!="
+        return compare(value, number)
+
+
+def parse_condition(text: str, option: str) -> Condition:
+    """Read a condition for the terminal, `import hanse` or the web UI. Raises: Refused."""
+    match = _CONDITION.fullmatch(text)
+    if match is None:
+        form = "in quotes, such as 'auc>0.8'," if option else "such as auc>0.8,"
+        raise Refused(f"{option} {text}: write a comparison {form} with =, !=, <, <=, >, >= or ~".lstrip())
+    return Condition(match[1].strip(), match[2], match[3].strip().strip("'\""), text, option)
+
+
+def _means_tags(column: str, records: Sequence[Record]) -> bool:
+    return column.casefold() == _TAG and all(value_of(record, column) is None for record in records)
 
 
 def select(
@@ -40,7 +93,7 @@ def select(
 
     Raises: Refused.
     """
-    conditions = [_condition(text, records) for text in where]
+    conditions = [parse_condition(text, "--where").bind(records) for text in where]
     required_tags = {unicodedata.normalize("NFC", tag.strip()) for tag in tags}
     matching = [
         record
@@ -103,35 +156,38 @@ def differing_settings(records: Sequence[Record]) -> list[str]:
 
 def named_columns(records: Sequence[Record], where: Sequence[str], sort: str) -> list[str]:
     """Return the metrics and settings that conditions and the order refer to."""
-    typed = [sort, *(match[1] for text in where if (match := _CONDITION.fullmatch(text)))]
+    compared = [parse_condition(text, "--where").column for text in where]
+    typed = [sort, *(name for name in compared if not _means_tags(name, records))]
     names = [find_column(name, records, "--where") for name in typed if name]
-    return [name for name in names if name not in facts(Record(Training({})))]
+    return [name for name in names if name not in _FACTS]
 
 
-def facts(record: Record) -> dict[str, Any]:
-    """Return the columns that every run has."""
-    return {
-        "run": record.run,
-        "name": record.notes.name,
-        "training": record.training.full_name,
-        "state": record.state,
-        "rounds": record.rounds,
-        "created": (record.training.created_at or ""),
-        "tags": ", ".join(record.notes.tags),
-        "note": record.notes.note,
-    }
+_FACTS: Mapping[str, Callable[[Record], Any]] = {
+    "run": lambda record: record.run,
+    "name": lambda record: record.notes.name,
+    "training": lambda record: record.training.full_name,
+    "state": lambda record: record.state,
+    "rounds": lambda record: record.rounds,
+    "created": lambda record: record.training.created_at or "",
+    "tags": lambda record: ", ".join(record.notes.tags),
+    "note": lambda record: record.notes.note,
+}
+"""The columns that every run has."""
 
 
 def setting_columns(records: Sequence[Record], names: Sequence[str]) -> list[str]:
     """Return the columns of settings. One that is named like a fact or a metric gets its full path."""
-    other_columns = {*facts(Record(Training({}))), *(name for record in records for name in record.metrics)}
+    other_columns = {*_FACTS, *(name for record in records for name in record.metrics)}
     return [setting_paths.path_of(name) if name in other_columns else name for name in names]
 
 
 def value_of(record: Record, column: str) -> Any:
     """Return a run's value in a column; None if it is missing or NaN."""
-    value = record.settings.get(column.removeprefix(setting_paths.RUN_CONFIG))
-    value = facts(record).get(column, record.metrics.get(column, value))
+    if column in _FACTS:
+        return _FACTS[column](record)
+    value = record.metrics.get(column)
+    if value is None:
+        value = record.settings.get(column.removeprefix(setting_paths.RUN_CONFIG))
     return None if isinstance(value, float) and math.isnan(value) else value
 
 
@@ -151,7 +207,7 @@ def find_column(typed: str, records: Sequence[Record], option: str) -> str:
     columns = {
         column.casefold(): column
         for record in records
-        for column in (*record.metrics, *record.settings, *facts(record))
+        for column in (*record.metrics, *record.settings, *_FACTS)
     }
     if name.casefold() in columns:  # tables have upper-case headings
         return columns[name.casefold()]
@@ -159,33 +215,7 @@ def find_column(typed: str, records: Sequence[Record], option: str) -> str:
     hint = (
         f"did you mean {close[0]}?" if close else f"there are {sentences.listed(list(columns.values()), 10)}"
     )
-    raise Refused(f"{option} {name}: no run has such a metric or setting; {hint}")
-
-
-def _condition(text: str, records: Sequence[Record]) -> Callable[[Record], bool]:
-    match = _CONDITION.fullmatch(text)
-    if match is None:
-        raise Refused(
-            f"--where {text}: write a comparison in quotes, such as 'auc>0.8', with =, !=, <, <=, >, >= or ~"
-        )
-    column, sign, operand = find_column(match[1], records, "--where"), match[2], match[3].strip().strip("'\"")
-
-    def holds(record: Record) -> bool:
-        value = value_of(record, column)
-        if value is None:
-            return sign == "!="
-        if column == "state" and operand.casefold() == divergence.WORD.casefold():
-            value = record.shown_state
-        if sign == "~" or not _is_number(value):
-            return _COMPARISONS[sign](
-                model_cards.shown(value, is_exact=True).casefold(), model_cards.shown(operand).casefold()
-            )
-        try:
-            return _COMPARISONS[sign](value, float(operand))
-        except ValueError:
-            raise Refused(f"--where {text}: {operand!r} is not a number such as 0.8") from None
-
-    return holds
+    raise Refused(f"{option} {name}: no run has such a metric or setting; {hint}".lstrip())
 
 
 def _is_number(value: object) -> bool:

@@ -24,6 +24,14 @@ UNCHANGED_SECONDS: Final = 60.0
 SHARE_OF_TIME: Final = 0.1
 """Each reading covers the whole log, so a long log is read less often."""
 
+_MISSING: Final = {
+    "isMissing": True,
+    "problem": (
+        "The audit log is missing, so what has left this edge is not known. The edge has written lines, "
+        "but their files are gone. If you have an archive of the log, read it with `hanse audit report PATH`."
+    ),
+}
+
 
 class Follower:
     """Follows the audit log of one edge.
@@ -102,8 +110,9 @@ class Follower:
 
         def read() -> None:
             try:
-                if not (source.own_head or source.published_head or any(files.lines(source.segments))):
-                    outcome.set_result((None, {"isEmpty": True}))
+                if not any(files.lines(source.segments)):
+                    had_lines = source.own_head or source.published_head or self._edge.has_begun_log()
+                    outcome.set_result((None, dict(_MISSING) if had_lines else {"isEmpty": True}))
                     return
                 reading = audit_reports.read(self._edge.session, [source])
                 outcome.set_result((reading, owner_views.audit(reading)))

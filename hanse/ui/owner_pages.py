@@ -3,6 +3,7 @@
 GET /api/owner/edges                  the edge of the kubeconfig, and those of simulations
 GET /api/owner/edge?key=K             what waits, runs and has left; budgets, rules and decisions
 GET /api/owner/review?key=K&request=R what a training asks for; `file` and `app` have its code
+GET /api/owner/code?key=K&digest=D    an app that the edge has; `file` and `app` also take a digest
 GET /api/owner/report?key=K           the file of `hanse audit report`
 POST /api/owner/ACTION?key=K          approve, reject, withdraw, stop, lift or verify
 
@@ -14,6 +15,8 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
+import re
+import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, Final
 
@@ -21,6 +24,7 @@ import pydantic
 from aiohttp import web
 
 from federation.api import sentences
+from federation.apps import errors as app_errors
 from federation.kube import errors
 from hanse.edge import access, machine_access, machines, simulated_edges
 from hanse.edge.reviews import app_reviews, approvals, stops
@@ -28,12 +32,17 @@ from hanse.results import edge_reports
 from hanse.session.errors import Error, Refused, explained
 from hanse.session.reporter import Reporter
 from hanse.session.session import Session
-from hanse.ui import code_lines, owner_audit, owner_views, run_directories, trainings
+from hanse.ui import code_lines, owner_audit, owner_views, run_directories
 
 CLUSTER: Final = "cluster"
 """The key of the kubeconfig's edge."""
 
 MOST_LISTED_RUNS: Final = 10
+
+RECHECK_SECONDS: Final = 60.0
+"""How long the page trusts that the edge has an app, or does not. Finding out means reading the app."""
+
+_DIGEST: Final = re.compile(r"sha256:[0-9a-f]{64}")
 
 _Handler = Callable[[web.Request], Awaitable[web.Response]]
 _NO_STORE: Final = {"Cache-Control": "no-store"}
@@ -52,12 +61,16 @@ class _Opened:
     """Holds what the page knows of one edge.
 
     review: the last one, whose files the page asks for. identity: the viewer's name, once it is known.
+    app: the last one that was opened by its digest, with that digest.
+    stored_apps: by digest, whether the edge has an app, and until when that counts.
     """
 
     edge: access.Edge
     audit: owner_audit.Follower
     review: approvals.Review | None = None
     identity: str | None = None
+    app: tuple[str, app_reviews.App] | None = None
+    stored_apps: dict[str, tuple[bool, float]] = dataclasses.field(default_factory=dict)
 
 
 def key_of(run_key: str, edge: str) -> str:
@@ -92,6 +105,7 @@ class Pages:
             "edges": self._edges,
             "edge": self._edge,
             "review": self._review,
+            "code": self._code,
             "file": self._file,
             "app": self._app,
             "report": self._report,
@@ -134,7 +148,7 @@ class Pages:
 
     async def _edges(self, _: web.Request) -> web.Response:
         entries = [(runs, entry) for runs in self._runs for entry in runs.all_trainings()]
-        entries.sort(key=lambda pair: str(trainings.summary(pair[1])["createdAt"]), reverse=True)
+        entries.sort(key=lambda pair: pair[1].record.training.created_at or "", reverse=True)
         simulations = [
             {
                 "place": entry.place,
@@ -161,6 +175,9 @@ class Pages:
             notes.append(sentences.sentence(str(error)))
         heads = [head for policy in policies if (head := (policy.get("status") or {}).get("audit"))]
         simulation = edge if isinstance(edge, simulated_edges.Simulated) else None
+        audit = opened.audit.shown(heads or None)
+        digests = [row["terms"].get("appDigest", "") for row in decided if "terms" in row]
+        digests += [app["appDigest"] for app in audit.get("apps", ())]
         document = {
             "name": simulation.name if simulation else "",
             "simulation": simulation and {"isLive": simulation.is_live},
@@ -172,7 +189,8 @@ class Pages:
             "decided": decided,
             "datasets": list(map(owner_views.dataset, datasets)),
             "policies": list(map(owner_views.policy, policies)),
-            "audit": opened.audit.shown(heads or None),
+            "audit": audit,
+            "storedApps": [digest for digest in dict.fromkeys(digests) if await _has_app(opened, digest)],
         }
         return _json(owner_views.visible(document))
 
@@ -184,8 +202,14 @@ class Pages:
             document["forbidden"] = sentences.sentence(_may_not(opened.edge, "patch"))
         return _json(owner_views.visible(document))
 
+    async def _code(self, request: web.Request) -> web.Response:
+        app = await _open_app(self._find(request), request.query.get("digest", ""))
+        return _json(owner_views.visible(await asyncio.to_thread(owner_views.code, app)))
+
     async def _reviewed_app(self, request: web.Request) -> app_reviews.App:
         opened, request_id = self._find(request), request.query.get("request", "")
+        if "digest" in request.query:
+            return await _open_app(opened, request.query["digest"])
         review = opened.review
         if review is None or review.request.terms.id != request_id:
             opened.review = review = (await _reviews(opened.edge, request_id))[0]
@@ -252,6 +276,31 @@ async def _reviews(edge: access.Edge, request_id: str) -> list[approvals.Review]
             if request_id and row.get("request") == request_id:
                 return await approvals.reviews(edge, row["training"], request_id)
     raise Refused("this request no longer waits; the training has changed or ended, or it was decided")
+
+
+async def _has_app(opened: _Opened, digest: str) -> bool:
+    is_stored, valid_until = opened.stored_apps.get(digest, (False, 0.0))
+    if _DIGEST.fullmatch(digest) and time.monotonic() >= valid_until:
+        try:
+            is_stored = await opened.edge.app(digest) is not None
+        except (errors.Forbidden, app_errors.AppError):
+            is_stored = True  # its page says why it cannot be read
+        opened.stored_apps[digest] = is_stored, time.monotonic() + RECHECK_SECONDS
+    return is_stored
+
+
+async def _open_app(opened: _Opened, digest: str) -> app_reviews.App:
+    """Return the app with this digest. Raises: Refused."""
+    if opened.app is None or opened.app[0] != digest:
+        if not _DIGEST.fullmatch(digest):
+            raise Refused("this link is incomplete; open the app from the page of your edge")
+        with _needing(opened.edge, "read the code of apps", "get configmaps", "view"):
+            app = await opened.edge.app(digest)
+        if app is None:
+            opened.stored_apps.pop(digest, None)
+            raise Refused("the edge no longer has this app; ask the training's creator for a copy")
+        opened.app = digest, app
+    return opened.app[1]
 
 
 def _may_not(edge: access.Edge, verb: str) -> str:

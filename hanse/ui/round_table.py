@@ -1,7 +1,7 @@
 """The history of a training as columns: one series of numbers for each metric and cluster. Without I/O.
 
 A page asks for one metric at a time, and later for the rounds that have changed since. So 10,000 rounds of 20
-clusters are sent as half a megabyte, and a new round as some bytes.
+clusters are sent as four megabytes, and a new round as some bytes.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ import numpy as np
 from federation.models import app_metrics, round_history, same_clusters
 from hanse.display import class_metrics, cluster_changes
 from hanse.results import usage
+from hanse.ui import failure_cards
 
 SECONDS: Final = "seconds"
 BYTES: Final = "bytes"
@@ -32,7 +33,6 @@ _WEIGHTS: Final = "weights in "
 """With a phase, the name of the columns with each cluster's weight. They are no series for the page."""
 
 _NAN: Final = math.nan
-_DIGITS: Final = 6
 _Key = tuple[str, str]
 """The name of a series, and a cluster; an empty one for the whole training."""
 
@@ -45,6 +45,8 @@ class RoundTable:
         self.share = 1.0
         """How much of the stored history was read."""
         self.times: list[usage.RoundTimes] = []
+        self.missed: list[failure_cards.MissedReply] = []
+        """The replies that did not count, oldest first."""
         self._rounds: list[int] = []
         self._changed: list[int] = []
         self._lines: list[str] = []
@@ -88,6 +90,8 @@ class RoundTable:
             return
         self.version += 1
         del self._rounds[row:], self._changed[row:], self._lines[row:], self.times[row:]
+        while self.missed and self.missed[-1].round >= record.round:
+            self.missed.pop()
         for column in self._columns.values():
             del column[row:]
         for outcomes in self._outcomes.values():
@@ -96,6 +100,7 @@ class RoundTable:
         self._changed.append(self.version)
         self._lines.append(line)
         self.times.append(usage.measure_round(record))
+        self.missed += failure_cards.list_missed(record)
         self._fill(row, record)
 
     def _fill(self, row: int, record: round_history.Round) -> None:
@@ -299,23 +304,9 @@ def _number(value: Any) -> float:
 
 
 def _values(column: array.array[float] | None, rows: Sequence[int]) -> list[float | None]:
-    """Return values with six significant digits, which is more than a picture shows; null for NaN."""
-    if column is None:
-        return [None] * len(rows)
-    values = np.full(len(rows), _NAN)
-    indices = np.asarray(rows, dtype=np.intp)
-    indices = indices[indices < len(column)]
-    values[: len(indices)] = np.frombuffer(column)[indices]
-    is_finite = np.isfinite(values)
-    size = np.floor(np.log10(np.abs(values, where=is_finite & (values != 0), out=np.ones(len(rows)))))
-    scale = 10.0 ** np.clip(_DIGITS - 1 - size, -300, 300)
-    with np.errstate(invalid="ignore", over="ignore"):
-        shortened = np.round(values * scale) / scale
-    usable = np.isfinite(shortened)
-    numbers: list[float | None] = np.where(usable, shortened, values).astype(object).tolist()
-    for row in np.flatnonzero(~is_finite):
-        numbers[row] = None
-    return numbers
+    """Return exact values, with null for NaN. The page rounds them, and rounding twice changes digits."""
+    stored = () if column is None else column
+    return [stored[row] if row < len(stored) and math.isfinite(stored[row]) else None for row in rows]
 
 
 def _letters(outcomes: bytearray, rows: Sequence[int]) -> str:

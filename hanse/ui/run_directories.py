@@ -4,23 +4,33 @@ from __future__ import annotations
 
 import asyncio
 import dataclasses
+import itertools
 import json
 import os
-from collections.abc import Mapping, Sequence
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+from federation.api.reasons import TrainingPhase
 from federation.models import round_history
 from federation.models.runs import Record
 from hanse.display import log_lines
 from hanse.results import earlier_runs, live_status, outcomes, records, run_notes
-from hanse.ui import round_table, source, trainings
+from hanse.session import suggestions
+from hanse.simulation.local import checkpoints
+from hanse.ui import failure_cards, round_table, source, trainings
 
 POLL_SECONDS: Final = 0.2
 """How often the files of running simulations are checked."""
 
 POLLS_PER_SCAN: Final = 5
 """Finished simulations and the list of directories are checked at each fifth poll."""
+
+INSPECTED_PER_SCAN: Final = 10
+"""Hanse replaces the files of a finished run, which changes its directory, so a scan checks only directories.
+To notice an editor or `chmod` too, it also checks the files of this many runs in turn.
+"""
 
 CHUNK_BYTES: Final = 1 << 17
 """How much of a history is read at once, in about ten milliseconds. A long one appears piece by piece."""
@@ -35,10 +45,15 @@ class Runs:
 
     def __init__(self, parent: Path, named: Sequence[Path] = ()) -> None:
         self._parent = parent
-        self._named = tuple(named)
+        self._named = {key_of(path): str(path) for path in named}
         self._runs: dict[str, _Run] = {}
-        self._unreadable: Sequence[str] = ()
+        self._directories: dict[str, _Directory] = {}
+        """By path: each directory in `parent`, as it was last inspected."""
+        self._unreadable_parent = ""
+        self._active: list[_Run] = []
+        """The runs that each poll checks: those that have not ended, or that a page has opened."""
         self._polls = 0
+        self._turn = 0
         self.changes = 0
 
     async def follow(self) -> None:
@@ -47,33 +62,53 @@ class Runs:
             await asyncio.sleep(POLL_SECONDS)
 
     async def poll(self) -> None:
-        everything = self._polls % POLLS_PER_SCAN == 0
+        is_scan = self._polls % POLLS_PER_SCAN == 0
         self._polls += 1
-        if everything:
-            self._find()
-        for run in list(self._runs.values()):
-            if everything or not run.is_over:
-                self.changes += await run.refresh()
-                await asyncio.sleep(0)
+        for run in self._scan() if is_scan else [run for run in self._active if not run.is_over]:
+            self.changes += await run.refresh()
+            await asyncio.sleep(0)
+        if is_scan:
+            self._active = [run for run in self._runs.values() if not run.is_over or run.table is not None]
 
-    def _find(self) -> None:
-        listing = earlier_runs.below(self._parent)
-        self.changes += listing.skipped != self._unreadable
-        self._unreadable = listing.skipped
-        listed = sorted(filter(earlier_runs.is_run, listing.directories))
-        directories = {key_of(path): path for path in (*listed, *self._named)}
-        for key in self._runs.keys() - directories.keys():
-            del self._runs[key]
-            self.changes += 1
-        for key, path in directories.items():
-            if key not in self._runs:
-                self._runs[key] = _Run(key, path)
+    def _scan(self) -> list[_Run]:
+        """Find new and removed runs. Return the runs whose files may have changed."""
+        versions, reason = earlier_runs.list_versions(self._parent)
+        self._turn = (self._turn + INSPECTED_PER_SCAN) % max(len(versions), 1)
+        in_turn = set(
+            itertools.islice(itertools.cycle(versions), self._turn, self._turn + INSPECTED_PER_SCAN)
+        )
+        earlier = self._directories
+        inspected = {
+            path: _inspect(Path(path), version)
+            for path, version in versions.items()
+            if path in in_turn or path not in earlier or earlier[path].version != version
+        }
+        is_same = len(versions) == len(earlier) and all(
+            directory == earlier.get(path) for path, directory in inspected.items()
+        )
+        if not is_same or reason != self._unreadable_parent or self._polls == 1:
+            self._directories = {path: inspected.get(path) or earlier[path] for path in sorted(versions)}
+            self._unreadable_parent = reason
+            self._update_runs()
+        keys = [
+            *(run.key for run in self._active),
+            *(directory.key for directory in inspected.values()),
+            *self._named,
+        ]
+        return [self._runs[key] for key in dict.fromkeys(keys) if key in self._runs]
+
+    def _update_runs(self) -> None:
+        paths = {directory.key: path for path, directory in self._directories.items() if directory.key}
+        self._runs = {
+            key: self._runs.get(key) or _Run(key, Path(path)) for key, path in (paths | self._named).items()
+        }
+        self.changes += 1
 
     def all_trainings(self) -> Sequence[trainings.Entry]:
         return [run.training for run in self._runs.values() if run.training is not None]
 
     def training(self, key: str) -> trainings.Entry | None:
-        return self._runs[key].training if key in self._runs else None
+        return self._runs[key].describe_fully() if key in self._runs else None
 
     def directory(self, key: str) -> Path | None:
         return self._runs[key].directory if key in self._runs else None
@@ -84,9 +119,10 @@ class Runs:
 
     def groups(self) -> Sequence[source.Group]:
         """Return the clusters of the running simulations; if there is none, those of the last one."""
-        with_clusters = [training for training in self.all_trainings() if training.clusters]
-        running = [training for training in with_clusters if not training.record.is_over]
-        last = sorted(with_clusters, key=lambda training: str(trainings.summary(training)["createdAt"]))[-1:]
+        shown = [(run.training.record, run) for run in self._runs.values() if run.training is not None]
+        shown.sort(key=lambda pair: pair[0].training.created_at or "")
+        running = list(_with_clusters(run for record, run in shown if not record.is_over))
+        last = list(itertools.islice(_with_clusters(run for _, run in reversed(shown)), 1))
         return [
             source.Group(
                 f"simulation {training.place}",
@@ -99,19 +135,22 @@ class Runs:
         ]
 
     def note(self) -> str:
-        reasons = [*self._unreadable, *(run.fault for run in self._runs.values() if run.fault)]
+        unreadable = (directory.why_unreadable for directory in self._directories.values())
+        faults = (run.fault for run in self._runs.values())
+        reasons = list(filter(None, (self._unreadable_parent, *unreadable, *faults)))
         return f"Simulations are {earlier_runs.about_skipped(reasons)}." if reasons else ""
 
     async def table(self, key: str) -> round_table.RoundTable:
         run = self._run(key)
         if run.table is None:
             run.table = round_table.RoundTable()
+            self._active.append(run)
             await run.read_history(with_rounds=False)
         return run.table
 
     async def log(self, key: str, process: str, lines: int) -> list[str]:
         run = self._run(key)
-        if run.training is None or process not in run.training.processes:
+        if (training := run.describe_fully()) is None or process not in training.processes:
             raise source.Unavailable(f"{process} has not written a log")
         text = await asyncio.to_thread(_tail, run.directory / outcomes.LOGS / f"{process}.log")
         return [part for line in text[-lines:] for part in log_lines.readable(line).splitlines()]
@@ -126,11 +165,11 @@ class Runs:
         return self._run(key).directory
 
     async def annotate(self, key: str, fields: Mapping[str, Any]) -> None:
-        directory = self._run(key).directory
+        run = self._run(key)
         await asyncio.to_thread(
-            run_notes.change, directory, lambda notes: dataclasses.replace(notes, **fields)
+            run_notes.change, run.directory, lambda notes: dataclasses.replace(notes, **fields)
         )
-        self._polls = 0  # the next poll reads finished runs too
+        self.changes += await run.refresh()
 
     def _run(self, key: str) -> _Run:
         if key not in self._runs:
@@ -142,6 +181,31 @@ def key_of(directory: Path) -> str:
     return f"run:{earlier_runs.shown(directory.resolve())}"
 
 
+def suggest_resume(directory: Path) -> str:
+    """Return the command that continues an unfinished run; empty if the run has no checkpoint."""
+    if checkpoints.of_run(directory) is None:
+        return ""
+    return suggestions.command("simulate", "--resume", shlex.quote(str(directory.resolve())))
+
+
+@dataclasses.dataclass(frozen=True)
+class _Directory:
+    """version: see `earlier_runs.list_versions`. key: empty unless it is a run that the user may read."""
+
+    version: int
+    key: str
+    why_unreadable: str
+
+
+def _inspect(path: Path, version: int) -> _Directory:
+    reason = earlier_runs.why_unreadable(path)
+    return _Directory(version, key_of(path) if not reason and earlier_runs.is_run(path) else "", reason)
+
+
+def _with_clusters(runs: Iterable[_Run]) -> Iterator[trainings.Entry]:
+    return (training for run in runs if (training := run.describe_fully()) and training.clusters)
+
+
 class _Run:
     """One result directory, as far as it was read."""
 
@@ -149,10 +213,13 @@ class _Run:
         self.key = key
         self.directory = directory
         self.training: trainings.Entry | None = None
+        """As much as the list needs."""
         self.table: round_table.RoundTable | None = None
         self.is_over = False
         self.fault = ""
         """Why the run is not shown; empty if it is."""
+        self._full_training: trainings.Entry | None = None
+        self._resolved = directory.resolve()
         self._fingerprint: object = None
         self._polls = 0
         self._read_bytes = 0
@@ -166,9 +233,9 @@ class _Run:
             await self.read_history()
         except OSError as error:
             self._fingerprint = None  # permissions change without a change of the files
-            return self._hide(f"{_short(self.directory)}: {error.strerror}")
+            return self._hide(f"{_short(self._resolved)}: {error.strerror}")
         except earlier_runs.MALFORMED:
-            return self._hide(f"{_short(self.directory)} has damaged result files")
+            return self._hide(f"{_short(self._resolved)} has damaged result files")
         return has_changed
 
     def _hide(self, fault: str) -> bool:
@@ -195,24 +262,37 @@ class _Run:
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
             self._metrics = metrics
         self.is_over = not runs
-        self.training = self._described(dataclasses.replace(record, report=report, has_exited=not runs))
+        record = dataclasses.replace(record, report=report, has_exited=not runs)
+        self.training, self._full_training = self._describe(record, has_model=files[2] is not None), None
         # The list has the rows of all runs. A row that cannot be sent has to fail here.
-        json.dumps(trainings.row(self.training), allow_nan=False)
+        json.dumps(self.training.row, allow_nan=False)
         self.fault = ""
         return True
 
-    def _described(self, record: Record) -> trainings.Entry:
-        model = self.directory / outcomes.MODEL_FILE
-        logs = (self.directory / outcomes.LOGS).glob("*.log")
+    def _describe(self, record: Record, *, has_model: bool) -> trainings.Entry:
+        is_completed = record.state == TrainingPhase.COMPLETED
         return trainings.Entry(
             self.key,
             record,
             version=str(self._polls),
-            place=_short(self.directory),
-            model=earlier_runs.shown(model.resolve()) if model.is_file() else "",
-            processes=tuple(sorted(log.stem for log in logs)),
-            clusters=tuple(live_status.read(self.directory).get("clusters") or ()),
+            place=_short(self._resolved),
+            model=earlier_runs.shown(self._resolved / outcomes.MODEL_FILE) if has_model else "",
+            failed_earlier=_find_failed_clusters(self.directory) if is_completed else (),
         )
+
+    def describe_fully(self) -> trainings.Entry | None:
+        """Return the training with its logs and clusters, which are read only when a page needs them."""
+        if self.training is None:
+            return None
+        if self._full_training is None:
+            logs = (self.directory / outcomes.LOGS).glob("*.log")
+            clusters = live_status.read(self.directory).get("clusters")
+            self._full_training = dataclasses.replace(
+                self.training,
+                processes=tuple(sorted(log.stem for log in logs)),
+                clusters=tuple(clusters) if isinstance(clusters, list) else (),
+            )
+        return self._full_training
 
     async def read_history(self, *, with_rounds: bool = True) -> None:
         """Read the rounds that were added, if a page shows them.
@@ -238,6 +318,19 @@ class _Run:
             await asyncio.sleep(0)
         of_status = self.training.record.training.metric_entries if self.training else ()
         self.table.take_metrics(self._metrics or of_status)
+
+
+def _find_failed_clusters(directory: Path) -> tuple[str, ...]:
+    """Return the clusters with a failed reply in a run's history. Most have none, and are not parsed."""
+    try:
+        content = (directory / round_history.FILE).read_bytes()
+    except FileNotFoundError:
+        return ()
+    if not any(outcome.encode() in content for outcome in failure_cards.FAILED_REPLIES):
+        return ()
+    history = round_history.read(content.decode(errors="replace").split("\n"))
+    missed = (reply for record in history for reply in failure_cards.list_missed(record))
+    return tuple({reply.cluster for reply in missed if reply.outcome in failure_cards.FAILED_REPLIES})
 
 
 @dataclasses.dataclass(frozen=True)
@@ -274,10 +367,6 @@ def _tail(path: Path) -> list[str]:
     return lines[1:] if size > TAIL_BYTES else lines
 
 
-def _short(directory: Path) -> str:
+def _short(resolved: Path) -> str:
     """Return a directory as the user would type it."""
-    working_directory = Path.cwd()
-    full = directory.resolve()
-    return earlier_runs.shown(
-        full.relative_to(working_directory) if full.is_relative_to(working_directory) else full
-    )
+    return earlier_runs.shown(suggestions.shorten(resolved))

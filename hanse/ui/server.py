@@ -27,7 +27,17 @@ from federation.system import tasks
 from hanse.display import app_files
 from hanse.results import usage
 from hanse.session.errors import SimulationError
-from hanse.ui import guard, owner_pages, round_table, run_directories, source, sweep_page, sweeps, trainings
+from hanse.ui import (
+    guard,
+    owner_pages,
+    round_table,
+    run_directories,
+    search,
+    source,
+    sweep_page,
+    sweeps,
+    trainings,
+)
 
 HOST: Final = "127.0.0.1"
 STATIC: Final = Path(__file__).with_name("static")
@@ -40,6 +50,10 @@ HEARTBEAT_SECONDS: Final = 15.0
 
 MAXIMUM_LOG_LINES: Final = 500
 MODEL_FILES: Final = (stored_models.MODEL, stored_models.CARD)
+
+_NO_TRAINING: Final = (
+    "There is no such training, because it was removed or the link is incomplete. Choose one from the list."
+)
 
 _HEADERS: Final = {
     "Content-Security-Policy": (
@@ -72,7 +86,9 @@ class Server:
         app.router.add_get("/static/{name:.+}", _static)
         app.router.add_get("/api/changes", self._changes)
         for name, handler in {
+            "access": self._access,
             "trainings": self._trainings,
+            "search": self._search,
             "training": self._training,
             "series": self._series,
             "outcomes": self._outcomes,
@@ -209,15 +225,35 @@ class Server:
         for origin in self._sources:
             if (training := origin.training(key)) is not None:
                 return origin, training
-        raise source.Unavailable("there is no such training, or it was removed; choose one from the list")
+        raise source.Unavailable(_NO_TRAINING)
+
+    def _find_remaining(self, request: web.Request) -> list[tuple[source.Source, trainings.Entry]]:
+        """Return those trainings of a comparison that still exist. Raises: Unavailable if none does."""
+        remaining = []
+        for key in request.query.getall("key", []):
+            with contextlib.suppress(source.Unavailable):
+                remaining.append(self._find(key))
+        if not remaining:
+            raise source.Unavailable(_NO_TRAINING)
+        return remaining
+
+    def _list_entries(self) -> list[trainings.Entry]:
+        return [entry for origin in self._sources for entry in origin.all_trainings()]
 
     async def _table(self, request: web.Request) -> tuple[trainings.Entry, round_table.RoundTable]:
         origin, training = self._find(request.query.get("key", ""))
         return training, await origin.table(training.key)
 
+    async def _access(self, _: web.Request) -> web.Response:
+        """A browser does not tell a script why a stream was refused, so the page asks here."""
+        return _json({})
+
+    async def _search(self, request: web.Request) -> web.Response:
+        return _json(search.apply(request.query.get("text", ""), self._list_entries()))
+
     async def _trainings(self, _: web.Request) -> web.Response:
-        entries = [entry for origin in self._sources for entry in origin.all_trainings()]
-        summaries = [trainings.row(entry) for entry in entries]
+        entries = self._list_entries()
+        summaries = [entry.row for entry in entries]
         notes = [*self.notes, *(note for origin in self._sources if (note := origin.note()))]
         return _json({"trainings": summaries, "sweeps": sweeps.rank_sweeps(entries), "notes": notes})
 
@@ -226,9 +262,13 @@ class Server:
         names = table.names()
         curves = {"series": names, "mainSeries": trainings.main_series(training, names), "share": table.share}
         curves["directions"] = trainings.directions(training, names)
-        return _json(
-            trainings.detail(training) | curves | {"usage": usage.summarize(training.training, table.times)}
-        )
+        extras = {"usage": usage.summarize(training.training, table.times)}
+        document = trainings.detail(training, table.missed) | curves | extras
+        if training.place and document["phase"] != "Completed" and training.record.is_over:
+            document["resume"] = await asyncio.to_thread(
+                run_directories.suggest_resume, training.record.files
+            )
+        return _json(document)
 
     async def _series(self, request: web.Request) -> web.Response:
         _, table = await self._table(request)
@@ -278,7 +318,7 @@ class Server:
 
     async def _classes(self, request: web.Request) -> web.Response:
         training, table = await self._table(request)
-        number = _number(request, "round") if "round" in request.query else training.training.kept_round
+        number = _number(request, "round") if "round" in request.query else training.kept_round
         return _json(table.classes(number, request.query.get("cluster", "")))
 
     async def _notes(self, request: web.Request) -> web.Response:
@@ -298,16 +338,16 @@ class Server:
         return _json({})
 
     async def _compare(self, request: web.Request) -> web.Response:
-        compared = [self._find(key) for key in request.query.getall("key", [])]
+        compared = self._find_remaining(request)
         tables = [await origin.table(training.key) for origin, training in compared]
-        metrics = round_table.all_metrics(tables, [training.training.kept_round for _, training in compared])
+        metrics = round_table.all_metrics(tables, [training.kept_round for _, training in compared])
         names = [table.names() for table in tables]
         return _json(
             trainings.comparison([training for _, training in compared], names) | {"metrics": metrics}
         )
 
     async def _sweep(self, request: web.Request) -> web.Response:
-        entries = (entry for origin in self._sources for entry in origin.all_trainings())
+        entries = self._list_entries()
         runs = [
             entry.keyed_record for entry in entries if request.query.get("tag") in entry.record.notes.tags
         ]
@@ -318,9 +358,9 @@ class Server:
         return _json(await asyncio.to_thread(sweep_page.describe, runs))
 
     async def _results(self, request: web.Request) -> web.Response:
-        compared = [self._find(key) for key in request.query.getall("key", [])]
+        compared = self._find_remaining(request)
         tables = [await origin.table(training.key) for origin, training in compared]
-        kept_rounds = [training.training.kept_round for _, training in compared]
+        kept_rounds = [training.kept_round for _, training in compared]
         partitions = [training.record.report.get("partition") for _, training in compared]
         return _json(round_table.side_by_side(tables, kept_rounds, partitions, request.query.get("name", "")))
 

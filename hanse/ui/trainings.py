@@ -13,7 +13,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from federation.api import cluster as cluster_api
-from federation.api import ending_words, failures, meta, reasons
+from federation.api import ending_words, failures, meta, reasons, sentences
 from federation.api.training import ClusterStatus, RoundStatus
 from federation.models import app_metrics, runs, simulation_advice, stored_models, training_status
 from federation.models.cards import Card
@@ -21,7 +21,7 @@ from federation.models.runs import Record
 from federation.models.training_view import Training
 from hanse.display import class_metrics, failure_report, noise_intervals
 from hanse.hub import clusters as hub_clusters
-from hanse.ui import settings
+from hanse.ui import failure_cards, settings
 
 Object = Mapping[str, Any]
 
@@ -36,6 +36,7 @@ class Entry:
     model: where the model is, for people; empty if there is none.
     processes: the names of the logs that can be shown.
     clusters: the hub's EdgeClusters.
+    failed_earlier: the clusters with a failed reply in a completed simulation's history.
     """
 
     key: str
@@ -45,6 +46,7 @@ class Entry:
     model: str = ""
     processes: tuple[str, ...] = ()
     clusters: tuple[Object, ...] = ()
+    failed_earlier: tuple[str, ...] = ()
 
     @functools.cached_property
     def training(self) -> Training:
@@ -73,23 +75,46 @@ class Entry:
         partition = self.record.report.get("partition")
         return settings.flatten(self.training.spec, {**configuration, "partition": partition})
 
+    @functools.cached_property
+    def row(self) -> Mapping[str, Any]:
+        """The training in the list, with its settings and the metrics of its model."""
+        return _build_row(self)
+
+    @property
+    def stored_model(self) -> Object:
+        """The `sha256` and `round` of the model; empty without one. After Ctrl-C, only its card has them."""
+        if {"sha256", "round"} <= self.card.keys():
+            return self.card
+        return self.training.model.stored() if self.training.model else {}
+
+    @property
+    def kept_round(self) -> int | None:
+        return self.stored_model.get("round")
+
     @property
     def file_name(self) -> str:
         """A name for the downloaded model, without its ending."""
-        return f"{self.training.name or 'model'}-{self.training.kept_round or 0}"
+        return f"{self.training.name or 'model'}-{self.kept_round or 0}"
 
 
 def _ending(entry: Entry) -> tuple[str, str]:
     """Return the phase and the message that replace those of the status; empty texts if they hold."""
     record = entry.record
     if record.report:
-        return str(record.report.get("state", "")), str(record.report.get("message", ""))
+        state, message = str(record.report.get("state", "")), str(record.report.get("message", ""))
+        return state, _capitalize(sentences.sentence(message)) if _was_cut_short(entry) else message
     if record.has_exited:
-        return (
-            runs.INTERRUPTED,
-            "The command that ran this simulation ended before the training; run it again.",
-        )
+        return runs.INTERRUPTED, "The command that ran this simulation ended before the training."
     return ("", "") if record.training.resource else ("Preparing", "The hub and the edges are starting.")
+
+
+def _was_cut_short(entry: Entry) -> bool:
+    """Whether a simulation has ended before its training, whose status then still shows it at work."""
+    return entry.record.is_over and not entry.training.has_ended
+
+
+def _capitalize(text: str) -> str:
+    return text[:1].upper() + text[1:]
 
 
 def summary(entry: Entry) -> dict[str, Any]:
@@ -108,9 +133,14 @@ def summary(entry: Entry) -> dict[str, Any]:
         "divergenceAdvice": ending_words.describe_divergence(divergence) if divergence else "",
         "hasNoise": entry.record.has_noise,
         "unevaluated": training_status.unevaluated(training.status),
-        "headline": failure_report.headline_of(training.status),
         "message": message.partition("\n")[0] or training.message,
         "cause": next((cause.line() for cause in _causes(entry)), ""),
+        "failedClusters": sorted(
+            {
+                *entry.failed_earlier,
+                *(cluster.name for cluster in clusters if failure_report.has_failed(cluster)),
+            }
+        ),
         "round": training.current_round,
         "rounds": training.total_rounds,
         "metric": _main_metric(entry),
@@ -121,8 +151,7 @@ def summary(entry: Entry) -> dict[str, Any]:
     }
 
 
-def row(entry: Entry) -> dict[str, Any]:
-    """Return the row of a training in the list, with its settings and the metrics of its model."""
+def _build_row(entry: Entry) -> dict[str, Any]:
     deciding = entry.training.deciding_metric
     main = training_status.metrics(entry.training.status, deciding) or {"round": None, "values": {}}
     metrics = {
@@ -144,26 +173,30 @@ def row(entry: Entry) -> dict[str, Any]:
     }
 
 
-def detail(entry: Entry) -> dict[str, Any]:
-    """Return everything about a training but the history of its rounds."""
+def detail(entry: Entry, missed: Iterable[failure_cards.MissedReply] = ()) -> dict[str, Any]:
+    """Return everything about a training but its curves. missed: from the history of its rounds."""
     status = entry.training.status
     rounds, overview = status.round or RoundStatus(), summary(entry)
+    report = failure_cards.describe(
+        _causes(entry),
+        status.clusters,
+        missed,
+        current_round=status.current_round,
+        ending=_describe_failure(entry, overview["message"]) if overview["phase"] == "Failed" else None,
+        restart=_describe_restart(entry),
+    )
     return {
         **overview,
+        "headline": report.headline,
+        "wasCutShort": _was_cut_short(entry),
         "isOver": entry.record.is_over,
         "dataset": entry.training.dataset or entry.card.get("dataset"),
         "diverged": training_status.diverged(status),
         "warnings": training_status.list_warnings(status),
         "awaited": [] if entry.record.is_over else list(rounds.awaited or ()),
         "roundStartedAt": rounds.stored().get("startedAt"),
-        "memberships": [
-            {**_while_joining(entry, cluster), "hasFailed": failure_report.has_failed(cluster)}
-            for cluster in status.clusters
-        ],
-        "failures": [_failure(cause) for cause in _causes(entry)],
-        "nextStep": failure_report.next_step(
-            overview["phase"], _causes(entry), is_simulation=bool(entry.place)
-        ),
+        "memberships": [_describe_membership(entry, cluster) for cluster in status.clusters],
+        "failures": report.cards,
         "appDirectory": failure_report.app_directory(entry.training.resource) if entry.place else "",
         "transfer": status.transfer.stored() if status.transfer else {},
         "phaseSeconds": training_status.phase_seconds(status),
@@ -179,6 +212,15 @@ def _describe_noise(entry: Entry) -> dict[str, str]:
     """Return the intervals of the kept model's noisy metrics, by their series."""
     intervals = noise_intervals.describe(entry.record, entry.record.measured_round)
     return {f"Evaluate/{metric}": interval for metric, interval in intervals.items()}
+
+
+def _describe_membership(entry: Entry, membership: ClusterStatus) -> Object:
+    """A client outlives its app's exception, and a status outlives Ctrl-C, so neither state is the truth."""
+    if failure_report.has_failed(membership):
+        return {**membership.stored(), "state": reasons.ClusterState.FAILED, "hasFailed": True}
+    if _was_cut_short(entry) and membership.state in training_status.ACTIVE_STATES:
+        return {**membership.stored(), "state": runs.INTERRUPTED, "hasFailed": False}
+    return {**_while_joining(entry, membership), "hasFailed": False}
 
 
 def _while_joining(entry: Entry, membership: ClusterStatus) -> Object:
@@ -202,22 +244,26 @@ def _causes(entry: Entry) -> list[failures.Cause]:
     return failure_report.causes("", _ending(entry)[1], entry.training.clusters)
 
 
-def _failure(cause: failures.Cause) -> dict[str, Any]:
-    return {
-        "title": failure_report.title(cause),
-        "clusters": cause.clusters,
-        "errors": cause.error_lines(),
-        "location": cause.location,
-        "frames": [
-            {"location": frame.location, "code": frame.code} for frame in failures.app_frames(cause.details)
-        ],
-        "details": cause.details,
-    }
+def _describe_failure(entry: Entry, message: str) -> failure_cards.Ending:
+    """Divide the message of a failed training. It begins with the cause, and its steps suit the place."""
+    ending = training_status.read_ending(entry.training.status)
+    cause = ending.cause.rstrip(".")
+    if not cause or not message.startswith(cause):
+        return failure_cards.Ending("", message)
+    steps = _capitalize(message.removeprefix(cause).lstrip(";. "))
+    offers_retry = ending.retry_round is not None and not entry.place
+    if not ending.remedy and not offers_retry:  # then only notices follow
+        steps = f"Remove the cause, then {_describe_restart(entry)}. {steps}".rstrip()
+    return failure_cards.Ending(sentences.sentence(cause), steps)
+
+
+def _describe_restart(entry: Entry) -> str:
+    return ending_words.RESTART_OF_SIMULATION if entry.place else "create another training"
 
 
 def _model(entry: Entry) -> dict[str, Any] | None:
     """Return the stored model with its lineage: the app, and the clusters with their examples."""
-    model, app = entry.training.model, entry.training.status.app
+    model, app = entry.stored_model, entry.training.status.app
     if not model or not entry.model:
         return None
     card = entry.card
@@ -226,8 +272,8 @@ def _model(entry: Entry) -> dict[str, Any] | None:
     }
     return {
         "place": entry.model,
-        "sha256": model.sha256,
-        "round": model.round,
+        "sha256": model.get("sha256"),
+        "round": model.get("round"),
         "appDigest": card.get("app_digest") or (app.digest if app else None),
         "examples": examples,
         "arrays": {name: array.get("shape") for name, array in (card.get("arrays") or {}).items()},

@@ -35,6 +35,15 @@ class App:
         """Return the Python files that are not read as UTF-8. In UTF-7, a comment can contain code."""
         return [path for path, code in self.files.items() if path.endswith(".py") and not _is_utf_8(code)]
 
+    def describe_other_encodings(self) -> list[str]:
+        """Return a sentence about the files of `in_other_encodings`, if there are any."""
+        if not (paths := self.in_other_encodings()):
+            return []
+        return [
+            f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run different "
+            "code from what an editor shows"
+        ]
+
     def describe_start(self) -> list[str]:
         """Return sentences about the command line of a script, and about the path of the data."""
         try:

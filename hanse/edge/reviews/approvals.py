@@ -243,12 +243,8 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
             gaps.append("the edge does not have the app that was last approved, so the code is not compared")
         else:
             difference = await asyncio.to_thread(tuple, app_reviews.difference(before, app))
-    if app is not None and (paths := app.in_other_encodings()):
-        gaps.append(
-            f"{sentences.listed(paths)} declares an encoding other than UTF-8, so Python may run different "
-            "code from what an editor shows"
-        )
     if app is not None:
+        gaps += app.describe_other_encodings()
         unusual_lines = await asyncio.to_thread(hidden_text.lines_to_look_at, app.files)
         origins = await asyncio.to_thread(_origins, app, request, policy)
         template = await asyncio.to_thread(known_templates.closest, app)

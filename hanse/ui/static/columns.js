@@ -1,12 +1,8 @@
 // The metrics and settings of trainings as columns, by which the list is sorted and filtered.
 
-import * as words from "./words.js";
-
 const USUAL_METRICS = 3;
 const USUAL_SETTINGS = 6;
 const PREFIXES = { Evaluate: "", Train: "train.", ServerEvaluate: "hub." };
-const TERM = /("[^"]*"|[^\s<>=!"]+)(?:\s*(<=|>=|!=|==?|<|>)\s*("[^"]*"|\S*))?/g;
-const SIGNS = { "<": [-1], "<=": [-1, 0], "=": [0], "==": [0], "!=": [-1, 1], ">=": [0, 1], ">": [1] };
 
 const unique = (values) => [...new Set(values)];
 export const isMissing = (value) => value === undefined || value === null;
@@ -40,25 +36,4 @@ export function columnsOf(trainings) {
 export function order(left, right) {
   const areNumbers = [left, right].every((value) => value !== "" && Number.isFinite(Number(value)));
   return Math.sign(areNumbers ? left - right : String(left).localeCompare(String(right), "en", { numeric: true, sensitivity: "accent" }));
-}
-
-/** Read a filter such as `accuracy > 0.8 tag=paper zurich`. Return its test, the columns that it names, and unknown names. */
-export function parseFilter(text, columns) {
-  const [named, unknown] = [[], []];
-  const tests = [...text.matchAll(TERM)].map((match) => {
-    const [name, operator, wanted] = match.slice(1).map((part) => part?.replace(/^"(.*)"$/, "$1").toLowerCase());
-    if (!operator) return (training) => [training.name, training.place, training.phase, words.phaseOf(training), ...Object.values(training.notes ?? {})].join(" ").toLowerCase().includes(name);
-    if (!match[3]) return () => true; // it is still being typed
-    if (name === "tag") return (training) => (training.notes?.tags ?? []).some((tag) => tag.toLowerCase() === wanted) !== (operator === "!=");
-    const column = columns.find(({ id, label }) => [id, label].some((candidate) => candidate.toLowerCase() === name));
-    if (column) named.push(column);
-    else unknown.push(name);
-    return (training) => {
-      const value = column?.of(training);
-      if (isMissing(value)) return Boolean(column) && operator === "!=";
-      const isAsShown = column.isMetric && operator.startsWith("=") && words.value(value) === wanted;
-      return isAsShown || SIGNS[operator].includes(order(value, wanted));
-    };
-  });
-  return { matches: (training) => tests.every((test) => test(training)), named, unknown };
 }

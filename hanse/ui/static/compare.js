@@ -18,7 +18,7 @@ export class ComparePage {
       rounds: () => this.rounds,
       lines: () => this.lines(),
       series: () => this.name,
-      label: () => `${words.seriesName(this.name)} of ${this.keys.length} trainings; the table has the results`,
+      label: () => `${words.seriesName(this.name)} of ${this.shown.length} trainings; the table has the results`,
       marks: () => this.shown.flatMap(({ changes }, index) => (changes?.marks ?? []).map((mark) => ({ ...mark, colour: lineColour(index) }))),
       height: 340,
       fitsOthers: true,
@@ -32,13 +32,14 @@ export class ComparePage {
     const names = [...new Set(listing.series.flat())];
     names.sort((left, right) => right.includes("/") - left.includes("/") || left.localeCompare(right));
     if (!names.includes(this.name)) this.name = listing.mainSeries;
-    const needed = this.keys.map((key) => {
+    const remaining = listing.trainings.map(({ key }) => key);
+    const needed = remaining.map((key) => {
       const id = `${this.name} ${key}`;
       if (!this.series.has(id)) this.series.set(id, new Series(key, this.name));
       return this.series.get(id);
     });
     await Promise.all(needed.map((series) => series.update()));
-    const results = await ask("results", { key: this.keys, name: this.name });
+    const results = await ask("results", { key: remaining, name: this.name });
     // A timer draws each page that has a listing, so the listing comes with the last answer.
     Object.assign(this, { listing, names, results, shown: needed });
     this.rounds = [...new Set(needed.flatMap((series) => series.rounds))].sort((left, right) => left - right);
@@ -110,11 +111,13 @@ export class ComparePage {
   }
 
   draw() {
+    if (!this.place.isConnected) return; // an answer has come after the user left
     document.title = "Comparison";
     const { trainings, settings } = this.listing;
+    const missing = this.keys.filter((key) => !trainings.some((training) => training.key === key)).map((key) => key.replace(/^run:.*\/|^hub:/, ""));
     show(
       this.place,
-      el("div", { class: "heading" }, el("h1", {}, `Comparison of ${trainings.length} trainings`)),
+      el("div", { class: "heading" }, el("h1", {}, `Comparison of ${words.count(trainings.length, "training")}`), missing.length > 0 && el("p", { class: "box", id: "missing" }, `These trainings are not shown, because they were removed or the link is incomplete: ${missing.join(", ")}`)),
       el(
         "section",
         { class: "card" },

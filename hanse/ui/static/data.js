@@ -34,7 +34,10 @@ export async function ask(name, query = {}, request = {}) {
 export const send = (name, query, content) =>
   ask(name, query, { method: "POST", referrerPolicy: "same-origin", headers: { "Content-Type": "application/json" }, body: JSON.stringify(content) });
 
-/** Follow changes of everything, and of some trainings. A hidden page closes its stream: browsers allow six. */
+/**
+ * Follow changes of everything, and of some trainings. A hidden page closes its stream: browsers allow six.
+ * `linked` gets "linked", "lost", or "refused" if a server answers that does not know this browser.
+ */
 export class Changes {
   constructor(happened, linked) {
     this.happened = happened;
@@ -50,13 +53,17 @@ export class Changes {
     if (document.hidden) return;
     this.source = new EventSource(apiAddress("changes", { key: keys }));
     this.source.onmessage = () => {
-      this.linked(true);
+      this.linked("linked");
       this.happened();
     };
-    this.source.onerror = () => {
-      this.linked(false);
-      // after some answers the browser gives up
-      if (this.source.readyState === EventSource.CLOSED) this.again = setTimeout(() => this.follow(keys), 1000);
+    const { source } = this;
+    source.onerror = async () => {
+      if (source.readyState !== EventSource.CLOSED) return this.linked("lost");
+      // After an answer that is no stream, the browser gives up. Opening the new address in another tab lets this one in too.
+      const refusal = await ask("access").catch((error) => error);
+      if (source !== this.source) return;
+      this.linked(refusal.status === 401 ? "refused" : "lost");
+      this.again = setTimeout(() => this.follow(this.keys), 1000);
     };
   }
 }

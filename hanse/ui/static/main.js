@@ -4,7 +4,7 @@ import { ClustersPage } from "./clusters.js";
 import { ComparePage } from "./compare.js";
 import { Changes, Refused } from "./data.js";
 import { el, show } from "./dom.js";
-import { beginWithEdge, OwnerPage } from "./owner.js";
+import { beginWithEdge, OwnerPage, restoreEdge } from "./owner.js";
 import { ServicesPage } from "./services.js";
 import { SweepPage } from "./sweep.js";
 import { TrainingPage } from "./training.js";
@@ -21,12 +21,16 @@ let page;
 let busy = false;
 let again = false;
 let silence;
+let linkState;
 
-const changes = new Changes(refresh, (linked) => {
+const changes = new Changes(refresh, (state) => {
+  if (state === linkState) return;
+  linkState = state;
   clearTimeout(silence);
-  if (linked) show(link);
+  if (state === "linked") show(link);
+  else if (state === "refused") show(link, "This page's address is no longer valid. Open the new address that hanse ui has printed.");
   // a short interruption is no news
-  else silence = setTimeout(() => show(link, "No connection to hanse ui. Trying again…"), SILENT_MILLISECONDS);
+  else silence = setTimeout(() => show(link, "No connection to hanse ui. If you have restarted it, open the new address that it has printed."), SILENT_MILLISECONDS);
 });
 
 /** Update the page. Changes that come meanwhile are read afterwards, all at once. */
@@ -59,7 +63,7 @@ async function update(current) {
 function refused(error) {
   document.title = "Hanse";
   // the page itself stays, and draws itself again when its training appears
-  show(page.place, el("section", { class: "card" }, el("h1", {}, error.status === 401 ? "Open the address from the terminal" : "Not found"), el("p", {}, error.message)));
+  show(page.place, el("section", { class: "card" }, el("h1", {}, error.status === 401 ? "Open the address from the terminal" : "Not found"), el("p", {}, error.message), error.status !== 401 && el("p", {}, el("a", { href: "#/" }, "All trainings"))));
 }
 
 /** Tell screen readers of a new phase or problem, but not of every round. */
@@ -68,12 +72,21 @@ function tell() {
   if (announced.textContent !== announcement) announced.textContent = announcement;
 }
 
+/** A link may be cut in the middle of an escape. Its key then matches nothing, which each page reports. */
+function decode(key) {
+  try {
+    return decodeURIComponent(key);
+  } catch {
+    return key;
+  }
+}
+
 function open() {
   const [, name = "", keys = ""] = location.hash.split("/");
-  const Page = PAGES[name] ?? TrainingsPage;
+  const Page = Object.hasOwn(PAGES, name) ? PAGES[name] : TrainingsPage;
   const place = el("div", {});
   main.replaceChildren(place);
-  page = new Page(place, keys.split(",").filter(Boolean).map(decodeURIComponent));
+  page = new Page(place, keys.split(",").filter(Boolean).map(decode));
   for (const tab of document.querySelectorAll("nav a")) {
     const isThis = tab.dataset.page === (["clusters", "services", "owner"].includes(name) ? name : "trainings");
     if (isThis) tab.setAttribute("aria-current", "page");
@@ -83,6 +96,11 @@ function open() {
   refresh();
 }
 
+// The address after # chooses the page, so this link must not change it.
+document.querySelector(".skip").addEventListener("click", (event) => {
+  event.preventDefault();
+  main.focus();
+});
 main.addEventListener("click", (event) => {
   const pressed = event.target.closest("[data-do]");
   if (pressed) page.act(pressed.dataset.do, pressed.dataset.name);
@@ -93,5 +111,6 @@ addEventListener("hashchange", () => {
   main.focus();
 });
 setInterval(() => !document.hidden && page.listing !== undefined && page.draw(), AGES_MILLISECONDS);
+restoreEdge();
 open();
 beginWithEdge();

@@ -3,17 +3,16 @@
 
 import { ask } from "./data.js";
 import { el, list } from "./dom.js";
-import { addressOf, bullets, confirm, download, faint, prose, USES } from "./owner-parts.js";
+import { CodeReader, unusualCard } from "./owner-code.js";
+import { addressOf, bullets, confirm, faint, prose, USES } from "./owner-parts.js";
 import * as words from "./words.js";
 
-/** The comparisons in a review, with their titles. The first one that has lines is shown first. */
-const DIFFERENCES = { difference: "All changes", templateDifference: "Changes to the template" };
 const REASON_CHARACTERS = 300;
 const SPANS = [["30", "30 days"], ["1", "1 day"], ["7", "7 days"], ["90", "90 days"], ["365", "1 year"], ["", "until I withdraw it"]];
 
 export class ReviewView {
   constructor(page, key, request) {
-    Object.assign(this, { page, key, request, contents: new Map() });
+    Object.assign(this, { page, key, request });
   }
 
   /** `parts` has each term's label, the words for an empty one, and whether it is code. */
@@ -28,30 +27,15 @@ export class ReviewView {
     const waits = edge.waiting.some((row) => row.request === this.request);
     const lacksCode = !this.review || (!this.review.files && this.review.terms.appDigest);
     if (waits && lacksCode) {
-      this.review = await ask("owner/review", { key: this.key, request: this.request });
-      const { files } = this.review;
-      if (files) await this.choose(this.differences()[0] ?? String(Math.max(files.findIndex(({ path }) => /client[^/]*\.py$/.test(path)), 0)));
+      const query = { key: this.key, request: this.request };
+      const review = await ask("owner/review", query);
+      Object.assign(this, { review, reader: await new CodeReader(query, review).begin() });
     }
     return { waits, successor: edge.waiting.find((row) => row.request && row.training === this.review?.terms.training) };
   }
 
-  differences() {
-    return Object.keys(DIFFERENCES).filter((name) => this.review[name]?.lines.length > 0);
-  }
-
-  async choose(name) {
-    this.chosen = name;
-    if (name in DIFFERENCES || this.contents.get(name)?.lines) return;
-    this.contents.set(name, await ask("owner/file", { key: this.key, request: this.request, number: name }).catch((error) => ({ problem: error.message })));
-  }
-
-  async act(action, name) {
-    if (action === "choose") {
-      await this.choose(name);
-      this.page.draw();
-      document.querySelector(".listing")?.scrollTo(0, 0);
-      return;
-    }
+  act(action, name) {
+    if (action === "choose") return this.reader.show(name, this.page);
     const { key, request } = this;
     const { terms, files } = this.review;
     const done = () => location.replace(addressOf(key));
@@ -83,16 +67,16 @@ export class ReviewView {
     if (!this.review) return [back, gone];
     const { terms, rule, policy, parts, summary, details, gaps, leaves, signatures, packages, origins, unusualLines, forbidden } = this.review;
     const shown = Object.keys(parts).filter((name) => terms[name] || parts[name][1]);
-    const isCompared = this.differences().length > 0;
+    const isCompared = this.reader.differences().length > 0;
     const isClosed = !waits || Boolean(forbidden);
     return [
       el("div", { class: "heading" }, back, el("h1", {}, terms.training), el("p", { class: "facts" }, `It wants to ${USES[terms.use]} ${terms.dataset}. The rule ${rule} of your policy ${policy} asks for your approval.`)),
       summary.length > 0 && el("section", { class: "card", id: "answer" }, el("h2", {}, "In short"), el("p", {}, el("b", {}, prose(summary[0]))), bullets(summary.slice(1).map(prose))),
       details.length > 0 && el("section", { class: "card", id: "details" }, el("h2", {}, "In detail"), bullets(details.map(prose))),
       el("div", { class: "stack", hidden: !gaps.length }, gaps.map((gap) => el("p", { class: "box" }, prose(gap)))),
-      unusualLines.length > 0 && el("section", { class: "card", id: "unusual" }, el("h2", {}, "Lines that may not look like what they are"), bullets(unusualLines.map((line) => el("code", {}, line)))),
+      unusualCard(unusualLines),
       this.changes(),
-      isCompared && this.code(),
+      isCompared && this.reader.card(),
       el(
         "div",
         { class: "halves" },
@@ -113,7 +97,7 @@ export class ReviewView {
         ),
         el("section", { class: "card", id: "leaves" }, el("h2", {}, "What can leave, in figures"), bullets(leaves.map(prose))),
       ),
-      !isCompared && this.code(),
+      !isCompared && this.reader.card(),
       el(
         "section",
         { class: waits ? "card decision" : "card decision overtaken" },
@@ -134,42 +118,5 @@ export class ReviewView {
       el("h2", {}, `Changes since the approval by ${lastApproved.by || "an unknown user"}, ${words.ago(lastApproved.at)}`),
       rows.length ? list(["What", "Approved", "Now"], rows) : el("p", {}, "Nothing has changed. That approval has expired, or was given in another policy."),
     );
-  }
-
-  code() {
-    const { files } = this.review;
-    if (!files) return el("section", { class: "card", id: "code" }, el("h2", {}, "The code"), el("p", { class: "note" }, "The code cannot be shown. The note at the top says why."));
-    const choice = (name, ...content) => el("li", {}, el("button", { "data-do": "choose", "data-name": name, "aria-pressed": name === this.chosen }, content));
-    const content = this.chosen in DIFFERENCES ? this.review[this.chosen] : this.contents.get(this.chosen);
-    return el(
-      "section",
-      { class: "card", id: "code" },
-      el("div", { class: "below" }, el("h2", {}, "The code"), download("app", { key: this.key, request: this.request }, "Download it")),
-      el(
-        "div",
-        { class: "reader" },
-        el(
-          "ul",
-          { class: "paths", "aria-label": "Files" },
-          this.differences().map((name) => choice(name, el("b", {}, DIFFERENCES[name]))),
-          files.map(({ path, bytes, change }, number) => choice(String(number), el("span", {}, path), change ? el("span", { class: "flag late" }, change) : faint(words.bytes(bytes)))),
-        ),
-        content?.lines ? this.listing(content) : el("p", { class: "note" }, prose(content?.problem ?? "Reading…")),
-      ),
-      content?.leftOut > 0 && el("p", { class: "box" }, `${words.count(content.leftOut, "more line is", "more lines are")} too long for this page. Download the app to read all of it.`),
-    );
-  }
-
-  /** The lines are made once. `data-keep` and the id leave them alone while the same file is chosen. */
-  listing({ lines }) {
-    const id = `listing-${this.chosen}`;
-    const isDifference = this.chosen in DIFFERENCES;
-    const number = (value) => el("span", { class: "at", "aria-hidden": true }, value ? String(value) : "");
-    const ofFile = (pieces, index) => el("div", {}, number(index + 1), el("code", {}, pieces.map(([look, text]) => (look ? el("span", { class: look }, text) : text))));
-    const ofDifference = ([kind, before, after, text]) =>
-      ["file", "gap"].includes(kind) ? el("div", { class: kind }, text) : el("div", { class: kind }, number(before), number(after), el({ added: "ins", removed: "del" }[kind] ?? "code", {}, text));
-    const rows = document.getElementById(id) ? [] : lines.length ? lines.map(isDifference ? ofDifference : ofFile) : el("div", { class: "gap" }, "This file has no lines to show.");
-    const label = DIFFERENCES[this.chosen] ?? this.review.files[this.chosen].path;
-    return el("div", { class: isDifference ? "listing compared" : "listing", id, "data-keep": true, tabindex: 0, role: "region", "aria-label": label }, rows);
   }
 }

@@ -1,7 +1,9 @@
-// The owner's pages. #/owner lists edges, #/owner/KEY shows one, and #/owner/KEY,REQUEST what a training asks for.
+// The owner's pages. #/owner lists edges, #/owner/KEY shows one, #/owner/KEY,REQUEST what a training asks for,
+// and #/owner/KEY,code,DIGEST an app that the edge has.
 
 import { ask, Refused } from "./data.js";
 import { el, show } from "./dom.js";
+import { CodeView } from "./owner-code.js";
 import { EdgeView } from "./owner-edge.js";
 import { addressOf, prose } from "./owner-parts.js";
 import { ReviewView } from "./owner-review.js";
@@ -15,11 +17,21 @@ export async function beginWithEdge() {
   if (isFirst && !location.hash) location.replace(addressOf(cluster));
 }
 
+/** Make the tab "Your edge" lead to the edge that this tab of the browser has shown last; without a key, to all. */
+function rememberEdge(key) {
+  sessionStorage.setItem("edge", key ?? "");
+  document.querySelector("nav [data-page=owner]").setAttribute("href", key ? addressOf(key) : "#/owner");
+}
+
+export const restoreEdge = () => rememberEdge(sessionStorage.getItem("edge"));
+
 export class OwnerPage {
-  constructor(place, [key, request]) {
+  constructor(place, [key, request, digest]) {
     Object.assign(this, { place, keys: [] });
     place.className = "owner";
-    this.view = request ? new ReviewView(this, key, request) : key ? new EdgeView(this, key) : new EdgeList();
+    rememberEdge(key);
+    if (request === "code") this.view = new CodeView(this, key, digest ?? "");
+    else this.view = request ? new ReviewView(this, key, request) : key ? new EdgeView(this, key) : new EdgeList();
     this.first = this.poll();
   }
 
@@ -55,7 +67,7 @@ export class OwnerPage {
     if (!this.place.isConnected || !this.hasAnswer) return;
     if (!this.loaded) {
       document.title = "Hanse";
-      show(this.place, el("section", { class: "card failure" }, el("h1", {}, "This edge cannot be shown"), el("p", { id: "problems" }, prose(this.problem))));
+      show(this.place, el("section", { class: "card failure" }, el("h1", {}, this.view.failure ?? "This edge cannot be shown"), el("p", { id: "problems" }, prose(this.problem)), el("p", {}, this.view.back?.() ?? el("a", { href: "#/owner" }, "All edges"))));
       return;
     }
     const outage = el("p", { class: "box", id: "problems", hidden: !this.problem }, this.problem && [prose(this.problem), " This page shows what was known before."]);

@@ -190,6 +190,7 @@ export class TrainingPage {
   // -- drawing ---------------------------------------------------------------------------------------
 
   draw() {
+    if (!this.place.isConnected) return; // an answer has come after the user left
     const { training } = this;
     document.title = `${titleOf(training)}: ${words.phaseOf(training)}`;
     const hasRounds = this.training.series.length > 0;
@@ -197,6 +198,7 @@ export class TrainingPage {
       this.place,
       this.heading(),
       failureCards(training, (cluster) => this.logButton(cluster ?? "aggregator")),
+      this.resumeCard(),
       el("div", { class: "tiles" }, this.result(), this.model(), this.attention()),
       hasRounds ? this.curveCard() : this.startCard(),
       this.clustersCard(),
@@ -245,6 +247,16 @@ export class TrainingPage {
       training.notes && el("p", {}, el("button", { class: "link", "data-do": "notes" }, "Edit name, tags and note"), tagsOf(training)),
       training.notes?.note && el("p", { class: "written" }, training.notes.note),
     );
+  }
+
+  /** How to continue a simulation that has ended early. */
+  resumeCard() {
+    const { resume, wasCutShort } = this.training;
+    if (!resume && !wasCutShort) return el("section", { hidden: true });
+    const content = resume
+      ? [el("p", {}, wasCutShort ? "To continue where it stopped, run this command:" : "If the cause was outside the app, remove it and run this command:"), el("p", { class: "path" }, el("code", {}, resume))]
+      : el("p", {}, "It cannot be resumed, because this machine has no checkpoint of it. Run the simulation again.");
+    return el("section", { class: "card", id: "resume" }, el("h2", {}, "Continue this simulation"), content);
   }
 
   result() {
@@ -318,7 +330,7 @@ export class TrainingPage {
       ? [short(awaited), `to finish round ${training.round}${training.roundStartedAt ? `, which began ${words.ago(training.roundStartedAt)}` : ""}`]
       : training.phase === "Failed" && failed.length
         ? [`${failed.length} of ${memberships.length}`, "failed"]
-        : [`${active} of ${memberships.length}`, `${isOver ? "took part until the end" : "take part"}${items.length || !training.round ? "" : "; none was late"}`];
+        : [`${active} of ${memberships.length}`, `${training.wasCutShort ? "took part until the interruption" : isOver ? "took part until the end" : "take part"}${items.length || !training.round ? "" : "; none was late"}`];
     return tile(
       awaited.length ? "Waiting for" : "Clusters",
       el("p", { class: awaited.length ? "big long" : "big" }, headline),
@@ -542,7 +554,7 @@ export class TrainingPage {
               }),
             ),
             el("td", { class: "took" }, took ? words.duration(took) : "–"),
-            el("td", { class: bad || filters.length ? "why" : "why usual" }, bad ? [sentenceCase(words.outcome(bad.outcome ?? "").text), !this.hasCard(name, bad) && bad.message].filter(Boolean).join(". ") : filters.length ? ["counted", notices.join(", "), `filters: ${filters.join(", ")}`].filter(Boolean).join("; ") : "counted"),
+            el("td", { class: bad || filters.length ? "why" : "why usual" }, bad ? [sentenceCase(words.outcome(bad.outcome ?? "").text), !this.hasCard(name) && bad.message].filter(Boolean).join(". ") : filters.length ? ["counted", notices.join(", "), `filters: ${filters.join(", ")}`].filter(Boolean).join("; ") : "counted"),
           );
         })),
       ),
@@ -550,9 +562,9 @@ export class TrainingPage {
     );
   }
 
-  /** Whether the failure of a reply is at the top of the page. An error that has passed is only in its round. */
-  hasCard(cluster, reply) {
-    return this.training.memberships.some((membership) => membership.name === cluster && membership.hasFailed && membership.message?.startsWith(reply.message));
+  /** Whether the failure of a reply is at the top of the page. A round that the user has chosen repeats it. */
+  hasCard(cluster) {
+    return this.round === null && this.training.failures.some(({ clusters, rounds }) => clusters.includes(cluster) && rounds.includes(this.record.round));
   }
 
   logCard() {

@@ -1,6 +1,6 @@
 // All trainings as a table that is sorted and filtered by their metrics and settings.
 
-import { columnsOf, isMissing, order, parseFilter } from "./columns.js";
+import { columnsOf, isMissing, order } from "./columns.js";
 import { ask } from "./data.js";
 import { el, list, show } from "./dom.js";
 import { editNotes, tagsOf, titleOf } from "./notes.js";
@@ -29,7 +29,7 @@ export class TrainingsPage {
     place.addEventListener("input", (event) => {
       if (event.target.id !== "search") return;
       view.filter = event.target.value;
-      this.draw();
+      this.search().then(() => this.draw(), () => {}); // the header reports a lost connection
     });
     new ResizeObserver(() => {
       if (this.listing && this.place.querySelector(".sortable") && this.width !== this.place.clientWidth) requestAnimationFrame(() => this.draw());
@@ -37,7 +37,7 @@ export class TrainingsPage {
   }
 
   async refresh() {
-    const listing = await ask("trainings");
+    const [listing] = await Promise.all([ask("trainings"), this.search()]);
     const running = (training) => (words.tone(training.phase) === "busy" ? 1 : 0);
     const began = (training) => training.createdAt ?? training.startedAt ?? "";
     this.listing = listing.trainings.sort(
@@ -46,6 +46,13 @@ export class TrainingsPage {
     this.notes = listing.notes;
     this.ranks = indexRanks(listing.sweeps);
     this.draw();
+  }
+
+  /** The server applies the filter, with the parser of `hanse runs list --where`. */
+  async search() {
+    const turn = (this.turn = (this.turn ?? 0) + 1);
+    const result = view.filter.trim() ? await ask("search", { text: view.filter }) : null;
+    if (turn === this.turn) this.matching = result && { ...result, keys: new Set(result.keys) };
   }
 
   act(action, name) {
@@ -63,11 +70,12 @@ export class TrainingsPage {
   }
 
   draw() {
+    if (!this.listing || !this.place.isConnected) return;
     document.title = "Trainings";
-    const filter = parseFilter(view.filter, [...columnsOf(this.listing), ...FACTS]);
-    let shown = this.listing.filter(filter.matches);
+    const { keys, named = [], problem } = this.matching ?? {};
+    let shown = this.listing.filter(({ key }) => !keys || keys.has(key));
     this.columns = [...FACTS.slice(0, 3), ...columnsOf(shown), ...FACTS.slice(3)];
-    const inUse = [view.sortedBy, ...filter.named.map(({ id }) => id)];
+    const inUse = [view.sortedBy, ...this.columns.filter(({ id, label }) => [id, label, `spec.${id}`].some((name) => named.includes(name.toLowerCase()))).map(({ id }) => id)];
     this.visible = this.columns.filter(({ id, isUsual }) => view.isShown.get(id) ?? (isUsual || inUse.includes(id)));
     const { of: value, isMetric } = this.columns.find(({ id }) => id === view.sortedBy) ?? {};
     const goesLast = (training) => isMissing(value(training)) || Boolean(isMetric && this.ranks.get(training.key)?.whyNotRanked);
@@ -75,7 +83,7 @@ export class TrainingsPage {
     else shown = grouped(shown, this.ranks);
     this.isGrouped = !value;
     this.width = this.place.clientWidth;
-    const nothing = filter.unknown.length ? `No training has a metric or setting ${filter.unknown.join(", ")}.` : "No training matches the filter.";
+    const nothing = problem || "No training matches the filter.";
     // Columns that nobody has asked for give way until the table fits: first the counts that say nothing, then the last setting.
     const unasked = this.visible.filter(({ id }) => !view.isShown.has(id) && !inUse.includes(id));
     const isSameInAll = ({ id, of }) => COUNTS.includes(id) && shown.every((training) => training.phase === "Completed" && of(training) === of(shown[0]));
@@ -185,11 +193,12 @@ function nameCell(training, { ranks, isGrouped }) {
 }
 
 function phaseCell(training, { ranks }) {
-  const { key, cause, divergenceAdvice, unevaluated, message } = training;
+  const { key, cause, failedClusters, divergenceAdvice, unevaluated, message } = training;
   const whyNotRanked = ranks.get(key)?.whyNotRanked;
   const phase = words.phaseOf(training);
   const explanation = whyNotRanked || cause || unevaluated || divergenceAdvice || (words.tone(phase) === "good" ? "" : message);
-  const line = el("div", { class: "one-line" }, state(phase), whyNotRanked && el("span", { class: "flag late" }, "not ranked"), explanation && aside(explanation));
+  const failures = training.phase !== "Failed" && failedClusters.length > 0 && el("span", { class: "flag refused", title: failedClusters.join(", ") }, `failures at ${words.count(failedClusters.length, "edge")}`);
+  const line = el("div", { class: "one-line" }, state(phase), failures, whyNotRanked && el("span", { class: "flag late" }, "not ranked"), explanation && aside(explanation));
   return el("td", { class: explanation && "prose" }, line);
 }
 

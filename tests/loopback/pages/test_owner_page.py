@@ -118,6 +118,11 @@ async def test_an_owner_decides_about_what_the_page_shows(
 
         await cluster.runs(await cluster.pod())
         await expect(page.locator("#running")).to_contain_text(re.compile(f"{NAME} running.*heart-disease"))
+        await page.locator("#running").get_by_role("link", name="Read the last approved code").click()
+        await expect(page.locator(".listing")).to_contain_text("rows = 2")
+        await expect(page.locator(".heading")).to_contain_text(second)
+        assert bundle.digest(await owner_page.download(page, "Download it")) == second
+        await page.get_by_role("navigation").get_by_role("link", name="Your edge").click()
         await owner_page.confirm(page, f"Stop: {NAME}", "Stop")
         await agent.hub.hear_state("REFUSED", 'Rule "stopped-by-owner" on')
         await owner_page.confirm(page, f"Lift the stop: {NAME}", "Lift")
@@ -128,6 +133,13 @@ async def test_an_owner_decides_about_what_the_page_shows(
         await owner_page.confirm(page, "Reject…", "Reject", "Too many rows.")
         await agent.hub.hear_state("REFUSED", f'has rejected "{NAME}": Too many rows.')
         assert await verdicts(cluster) == [("Approved", second), ("Rejected", third)]
+        await (
+            page.locator("#decided tr", has_text="approved").get_by_role("link", name="Read the code").click()
+        )
+        await expect(page.locator(".listing")).to_contain_text("rows = 2")
+        await page.goto(page.url.replace(second.partition(":")[2], "0" * 64))
+        await expect(page.locator("main")).to_contain_text("no longer has this app")
+        await page.get_by_role("link", name="← Your edge").click()
         await page.get_by_role("button", name=f"Withdraw: {NAME}").first.click()
         await page.locator("dialog").get_by_role("button", name="Withdraw").click()
         await agent.hub.hear_state("WAITING", "requires the owner's approval")

@@ -27,6 +27,7 @@ from hanse.results import live_status, outcomes, run_notes
 from hanse.session.session import Session
 from hanse.ui import hub, run_directories, server
 from tests.fakes import api_server, awkward_runs, browser, file_app, histories
+from tests.loopback.pages.browsing import assert_fits, serving
 
 pytestmark = [pytest.mark.slow]
 
@@ -34,20 +35,6 @@ PATIENCE_MILLISECONDS = 300_000
 """A busy machine must not fail a test."""
 
 NASTY = "<img src=x onerror=\"document.title='caught'\">"
-
-
-@contextlib.asynccontextmanager
-async def serving(parent: Path, tab: async_api.Page | None = None) -> AsyncIterator[server.Server]:
-    runs = run_directories.Runs(parent)
-    await runs.poll()
-    page = server.Server([runs])
-    await page.start()
-    try:
-        yield page
-        if tab is not None:
-            await tab.close()  # an open page would report the end of its server as an error
-    finally:
-        await page.stop()
 
 
 @pytest.fixture
@@ -186,21 +173,6 @@ async def test_a_comparison_shows_what_differs(tmp_path: Path, tab: async_api.Pa
         assert "dataset" not in await table.inner_text()
         await expect(tab.locator(".readout")).to_contain_text("first")
         await expect(tab.locator(".readout")).to_contain_text("second")
-
-
-OVERFLOWING = """() => [...document.querySelectorAll("html, .card, .tile, .heading")]
-    .filter((box) => box.scrollWidth > box.clientWidth + 1).map((box) => box.innerText.slice(0, 40))"""
-
-
-async def assert_fits(tab: async_api.Page) -> None:
-    """Nothing leaves its card or the window of a phone, a tablet or a desktop, with all details open."""
-    for width in (390, 800, 1440):
-        await tab.set_viewport_size({"width": width, "height": 900})
-        await tab.reload()
-        await expect(tab.locator("main .card").first).to_be_visible()
-        await tab.locator("details").evaluate_all("(all) => all.forEach((details) => (details.open = true))")
-        assert await tab.evaluate(OVERFLOWING) == [], f"{tab.url} at {width} pixels"
-        assert await tab.locator("#announced").evaluate("(text) => text.getBoundingClientRect().right") < 0
 
 
 async def test_a_failure_is_shown_once_and_no_failure_leaves_no_trace(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -45,6 +46,10 @@ async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) 
             assert "training round" not in "".join(map(Path.read_text, run.place.glob("*/*/logs/*.log")))
             await owner_page.confirm(page, "Approve…", "Approve")
             await expect(page.locator("#running")).to_contain_text("lab/tiny running")
+            await page.locator("#running").get_by_role("link", name="Read the code of lab/tiny").click()
+            await expect(page.locator(".listing")).to_contain_text("pathlib.Path(folder, 'go')")
+            await page.get_by_role("link", name="← Your edge").click()
+            await expect(page.locator("#running")).to_contain_text("lab/tiny running")
             (tmp_path / "go").touch()
             assert await asyncio.to_thread(run.wait) == 0, run.diagnostics()
             await expect(page.locator("#problems")).to_contain_text("shows what was known before")
@@ -58,3 +63,18 @@ async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) 
             await expect(page.locator("#left")).to_contain_text("lab/tiny")
             await expect(page.locator("#decided")).to_contain_text(re.compile("approved.*in 30 days"))
             assert b"form one chain" in await owner_page.download(page, "Download the report")
+
+            shutil.rmtree(scenario)  # the run has its own copy of the app
+            for card in ("#decided", "#apps"):
+                await page.locator(card).get_by_role("link", name="Read the code").click()
+                await expect(page.locator(".listing")).to_contain_text("pathlib.Path(folder, 'go')")
+                await page.get_by_role("link", name="Trainings").click()
+                await page.reload()
+                await page.get_by_role("navigation").get_by_role("link", name="Your edge").click()
+                await expect(page.locator("h1")).to_contain_text("Your edge edge-2")
+
+            for file in (results / "logs/audit/edge-2").iterdir():
+                file.unlink()
+            await expect(page.locator(".tiles")).to_contain_text("Missing")
+            await expect(page.locator("#left")).to_contain_text("not known, because the audit log is missing")
+            assert not re.search("0 B|No message|stopped no reply", await page.inner_text("main"))

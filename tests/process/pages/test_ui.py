@@ -5,13 +5,14 @@ from __future__ import annotations
 import asyncio
 import json
 import re
+import shlex
 import signal
 from pathlib import Path
 
 import pytest
 from playwright.async_api import expect
 
-from tests.fakes import api_server, browser, waiting
+from tests.fakes import api_server, browser, owner_page, waiting
 from tests.process import federations
 from tests.process.conftest import Starter
 
@@ -81,6 +82,41 @@ async def test_a_page_shows_each_round_and_a_killed_cluster(tmp_path: Path, star
         ui_process.signal(signal.SIGINT)
         await waiting.until_async(lambda: ui_process.process.poll() is not None)
         assert ui_process.process.returncode == 0, ui_process.diagnostics()
+
+
+@pytest.mark.machine
+async def test_an_interrupted_run_offers_its_model_and_the_command_that_resumes_it(
+    tmp_path: Path, start: Starter
+) -> None:
+    if not (program := browser.program()):
+        pytest.skip("there is no Chromium; install Debian's package chromium")
+    spec = {"app": {"source": {"path": "app"}, "runConfig": {"rounds": 2, "signals": str(tmp_path)}}}
+    files = federations.SimulationFiles(federations.honest(2), spec, client_app=CLIENT_APP)
+    (tmp_path / "go-1").touch()
+    run = start("simulate", files.write(tmp_path / "scenario"))
+    await asyncio.to_thread(run.until, lambda: "round 1 of 2" in run.stderr + run.stdout, "the first round")
+    run.signal(signal.SIGINT)
+    assert await asyncio.to_thread(run.wait) == 130, run.diagnostics()
+
+    (results,) = (run.place / "hanse-runs").iterdir()
+    same_user = {"XDG_STATE_HOME": str(run.place / "user-state")}
+    ui_process = start("ui", results, "--no-browser", "-o", "json", environment=same_user)
+    await asyncio.to_thread(ui_process.until, lambda: ui_process.stdout.endswith("\n"), "the address")
+    address = json.loads(ui_process.stdout)["address"]
+    async with browser.opened(program) as chromium, owner_page.opened(chromium, address) as page:
+        await expect(page.locator(".memberships .state")).to_have_text(["interrupted"] * 2)
+        async with page.expect_download() as downloading:
+            await page.get_by_role("button", name="Download the model").click()
+        download = await downloading.value
+        assert download.suggested_filename == "tiny-1.safetensors"
+        assert (await download.path()).read_bytes() == (results / "model.safetensors").read_bytes()
+
+        (tmp_path / "go-2").touch()
+        command = shlex.split(await page.locator("#resume code").inner_text())
+        resumed = start(*command[1:], environment=same_user)
+        assert await asyncio.to_thread(resumed.wait) == 0, resumed.diagnostics()
+        await expect(page.locator("h1")).to_contain_text("completed")
+        await expect(page.locator("#resume")).to_have_count(0)
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])

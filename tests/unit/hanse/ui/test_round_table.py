@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import math
 from collections.abc import Iterable
 
 from federation.models import round_history
@@ -32,7 +31,7 @@ def test_a_page_gets_one_series_and_then_what_has_changed() -> None:
     assert first["clusters"]["cleveland"][3:] == [None] * 8
     record = round_history.from_line(lines[2])
     want = record.phases["Evaluate"].clusters["zurich"].metrics["accuracy"]
-    assert math.isclose(first["clusters"]["zurich"][2], want, rel_tol=1e-5)
+    assert first["clusters"]["zurich"][2] == want
 
     table.take(lines[11])
     appended = table.series("Evaluate/accuracy", first["version"])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import datetime as dt
+import shutil
 from pathlib import Path
 
 import pytest
@@ -86,4 +87,9 @@ async def test_the_page_sums_up_the_log_and_finds_a_later_change_of_it(tmp_path:
         (segment,) = files.segments(tmp_path / files.DIRECTORY)
         segment.write_bytes(segment.read_bytes().replace(b'"bytes":4321', b'"bytes":1', 1))
         assert (await shown())["findings"] == ["line 1 was changed"]
+
+        segment.unlink()
+        assert (await shown())["isMissing"], "the head remains"
+        shutil.rmtree(tmp_path / files.DIRECTORY)
+        assert (await shown())["isMissing"], "the private key remains"
         await follower.close()
