@@ -284,19 +284,24 @@ def _columns(
     rows: Sequence[Any], inputs: Sequence[Tensor], optional: frozenset[str], skipped: frozenset[str]
 ) -> dict[str, list[Any]]:
     """Return rows as lists by name, with null for an optional value that a row lacks."""
-    if not rows or not all(isinstance(row, dict) and row for row in rows):
+    if {*map(type, rows)} != {dict} or not all(rows):
         raise WrongForm("the body must be a JSON object, or a list with one for each row")
     _check_rows([len(rows)], inputs)
     spellings = list_spellings(inputs)
-    rows = [respell(row, spellings, skipped) for row in rows]
-    names: set[str] = set()
-    for number, row in enumerate(rows, start=1):
+    # Most rows have the same keys, so the names are read and checked once for each different list of keys.
+    places: dict[tuple[str, ...], int] = {}
+    row_places = [places.setdefault(keys, len(places)) for keys in map(tuple, rows)]
+    keys_by_name = [respell({key: key for key in keys}, spellings, skipped) for keys in places]
+    for place, keys in enumerate(keys_by_name):
         try:
-            _check_names(row, inputs, optional)
+            _check_names(keys, inputs, optional)
         except InvalidRequest as error:
-            raise InvalidRequest(f"row {number}: {error}") from error
-        names.update(row)
-    return {name: [row.get(name) for row in rows] for name in names}
+            raise InvalidRequest(f"row {row_places.index(place) + 1}: {error}") from error
+    columns = {}
+    for name in dict.fromkeys(itertools.chain.from_iterable(keys_by_name)):
+        spelled = [keys.get(name) for keys in keys_by_name]
+        columns[name] = list(map(dict.get, rows, map(spelled.__getitem__, row_places)))
+    return columns
 
 
 def _from_plain(content: Mapping[str, Any], inputs: Sequence[Tensor], optional: frozenset[str]) -> Tensors:
@@ -654,8 +659,8 @@ def _array(name: str, output: Any) -> Values:
     if values.dtype.kind in "US":
         values = values.astype(object)
     if values.dtype.kind == "O":
-        flat = values.reshape(-1)
-        if not all(isinstance(item, str | bytes) for item in flat):
+        flat = values.reshape(-1).tolist()
+        if not all(issubclass(kind, str | bytes) for kind in {*map(type, flat)}):
             raise InvalidAnswer(f"output {name} is neither numbers nor text")
         return _objects_array([item.encode() if isinstance(item, str) else item for item in flat]).reshape(
             values.shape

@@ -96,7 +96,7 @@ class Model:
         if not is_frame or any(values.shape[:1] != (len(model_input),) for values in arrays.values()):
             return arrays
         return type(model_input)(
-            {name: list(values) for name, values in arrays.items()}, index=model_input.index
+            {name: _to_series(values) for name, values in arrays.items()}, index=model_input.index
         )
 
     def _predict_cases(self, model_input: Any, *, is_frame: bool) -> Any:
@@ -200,6 +200,11 @@ def _to_values(series: Any) -> Any:
     values = series.to_numpy(object, copy=True)
     values[series.isna().to_numpy()] = None  # pandas has several marks for a missing value
     return values.tolist()
+
+
+def _to_series(values: protocol.Values) -> Any:
+    """Return an output as pandas takes it for a column. For a matrix, each cell is one of its rows."""
+    return values if values.ndim == 1 and values.dtype.kind in "biufU" else list(values)
 
 
 def _tensor(values: Any, declared: protocol.Tensor | None) -> protocol.Values:

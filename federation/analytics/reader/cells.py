@@ -7,7 +7,7 @@ import functools
 import itertools
 import math
 import unicodedata
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Any, Final
 
@@ -27,6 +27,9 @@ NO_TEXT: Final = -1
 GAPS: Final = notation.NOT_MEASURED - {"none"}
 """In lower case. "none" is more often a category than a gap."""
 
+_TEXTS: Final = frozenset({str, bytes, type(None)})
+"""No value of these types equals a number."""
+
 _ROUNDING_REACH: Final = 10.0 ** (2 - notation.SHOWN_DIGITS)
 """Two numbers that differ by more than this share are surely different categories."""
 
@@ -41,6 +44,13 @@ def category(value: Value) -> str:
         return f"{value + 0.0:.{notation.SHOWN_DIGITS}g}"  # adding 0.0 turns -0 into 0
     text = unicodedata.normalize("NFC", (value or "").strip().casefold())
     return (text.lstrip("0") or "0") if text.isdecimal() else text
+
+
+def _index(values: Sequence[Any]) -> tuple[list[Any], Indices]:
+    """Return the different values, and the index of each value among them."""
+    places = defaultdict[Any, int](itertools.count().__next__)
+    indices = np.fromiter(map(places.__getitem__, values), np.intp, len(values))
+    return list(places), indices
 
 
 def _rank_categories(numbers: Floats) -> Indices:
@@ -85,13 +95,12 @@ class Column:
     @classmethod
     def of_converted(cls, values: Sequence[Any], convert: Callable[[Any], Value]) -> Column:
         """Return the column of what `convert` makes of these values. It gets each different one once."""
-        keys = values
-        if len({*map(type, values)} - {str, bytes, type(None)}) > 1:  # Python takes True for 1
-            keys = list(zip(map(type, values), values, strict=True))
-        different = dict(zip(keys, values, strict=True))
-        places = dict(zip(different, itertools.count(), strict=False))
-        rows = np.fromiter(map(places.__getitem__, keys), np.intp, len(keys))
-        return cls.of(map(convert, different.values()))[rows]
+        different, rows = _index(values)
+        if not _TEXTS.issuperset(map(type, different)) and len({*map(type, values)} - _TEXTS) > 1:
+            # Python takes True for 1.
+            typed, rows = _index(list(zip(map(type, values), values, strict=True)))
+            different = [value for _, value in typed]
+        return cls.of(map(convert, different))[rows]
 
     @classmethod
     def of_gaps(cls, rows: int) -> Column:

@@ -156,7 +156,9 @@ class CellReader:
             if name not in values and name not in self._seen.with_gaps:
                 _warn_of_gaps(name, range(len(rows.table)), rows)
         arrays = {
-            name: np.array(column.numbers) if name in self._schema.numbers else _encode(column)
+            name: np.require(column.numbers, requirements="W")
+            if name in self._schema.numbers
+            else _encode(column)
             for name, column in rows.table.columns.items()
         }
         return arrays, rows.warnings
@@ -177,7 +179,7 @@ class CellReader:
             if takes_numbers and values.dtype.kind in "iu":
                 return cells.Column.of_numbers(values)
             values = list(values) if values.dtype.kind in "mM" else values.tolist()
-        if {*map(type, values)} <= {float, type(None), int if takes_numbers else float}:
+        if {float, type(None), int if takes_numbers else float}.issuperset(map(type, values)):
             return _of_floats(np.array(values, np.float64))
         if not takes_numbers:
             return cells.Column.of_converted(values, _to_cell)
@@ -186,7 +188,7 @@ class CellReader:
 
     def _widen(self, name: str, values: npt.NDArray[Any]) -> cells.Floats:
         """Return floats of 64 bits, in which -99.9 of fewer bits is the code or category -99.9 again."""
-        widened = values.astype(np.float64)
+        widened = values.astype(np.float64, copy=False)
         if values.dtype.itemsize >= widened.dtype.itemsize:
             return widened
         codes = [old for column, old, _ in self._settings.replacements if column in (name, ALL_COLUMNS)]

@@ -112,7 +112,8 @@ class Predictor:
             yield table.rows(np.arange(start, min(start + size, len(table))))
 
     def warnings(self, inputs: Mapping[str, Any]) -> Iterator[tuple[int, str]]:
-        return self.warn_of_table(self._table(inputs))
+        doubtable = {name: values for name, values in inputs.items() if name not in self._schema.numbers}
+        return self.warn_of_table(self._table(doubtable)) if doubtable else iter(())
 
     def warn_of_table(self, table: reading.Table) -> Iterator[tuple[int, str]]:
         """Yield a row's index and a sentence for each unknown category, and each date far from the data."""

@@ -30,12 +30,22 @@ def test_each_row_gets_its_own_values_back() -> None:
     assert echoed(rows) == [{"age": None, "sex": ""} | row for row in rows]
 
 
+def test_rows_may_spell_and_order_their_names_differently() -> None:
+    rows = [{"pair": [1, 2], "Age": 3}, {"AGE": 4, "pair": [5, 6]}, {"pair": [7, 8], "Age": 9}]
+    assert echoed(rows) == [
+        {"pair": [1, 2], "age": 3},
+        {"pair": [5, 6], "age": 4},
+        {"pair": [7, 8], "age": 9},
+    ]
+
+
 @pytest.mark.parametrize(
     ("rows", "message"),
     [
         ([], "one for each row"),
         ([{"pair": [1, 2]}, 5], "one for each row"),
         ([{"pair": [1, 2]}, {"age": 1}], "row 2: the model needs the input pair"),
+        ([{"pair": [1, 2]}] * 2 + [{"age": 1}] * 2, "row 3: the model needs the input pair"),
         ([{"pair": [1, 2], "agee": 1}], "row 1: the model has no input agee"),
         ([{"pair": [1, 2], "age": "old"}], "input age"),
         ([{"pair": 1}, {"pair": 2}], "a value for each row"),

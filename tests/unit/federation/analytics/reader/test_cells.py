@@ -36,3 +36,9 @@ def test_a_sums_rounding_makes_no_category() -> None:
     column = cells.Column.of([0.3, 0.1 + 0.2, None, -0.0, 0.0, 0.31])
 
     assert column.category_indices().tolist() == [2, 2, 0, 1, 1, 3]
+
+
+def test_values_that_python_takes_for_equal_are_converted_separately():
+    column = cells.Column.of_converted(["a", 1, True, 1.0, None, 1, "a"], repr)
+
+    assert [column.texts[code] for code in column.codes] == ["'a'", "1", "True", "1.0", "None", "1", "'a'"]
