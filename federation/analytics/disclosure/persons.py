@@ -99,10 +99,11 @@ class Persons:
         Joining the bins of scores moves the AUC of a small edge closer to 0.5.
         """
         counts = np.bincount(places, minlength=size)
+        bin_rows, bin_sums = counts.tolist(), (counts * np.arange(len(counts))).tolist()
         joined = np.full(size, -1)
         for first, last in bins.join(self._list_members(places), self.minimum):
-            run = np.arange(first, last + 1)
-            joined[run] = round(np.average(run, weights=counts[run]))
+            run = slice(first, last + 1)
+            joined[run] = round(sum(bin_sums[run]) / sum(bin_rows[run]))
         return joined[places]
 
     def _list_members(self, places: Indices) -> dict[int, list[int]]:

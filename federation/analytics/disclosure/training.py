@@ -283,7 +283,7 @@ class _Divider:
             if len(rows) < least_rows:
                 raise StaysOut(table, Cause.SET_APART)
         # The summary has sums of all rows, and those of the training rows can be subtracted from them.
-        has_small_rest = table.persons[np.setdiff1d(np.arange(len(table)), rows)].are_few
+        has_small_rest = table.persons[np.delete(np.arange(len(table)), rows)].are_few
         if has_small_rest or self._labels_set_apart(table, examples):
             raise StaysOut(table, Cause.SET_APART)
         return examples

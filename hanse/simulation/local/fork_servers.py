@@ -30,6 +30,7 @@ BEFORE_NUMPY = (
     "coordinator.operator.app",
     "edge_agent.agent.app",
     "edge_agent.gate.app",
+    "hanse.simulation.local.preloaded_rules",
 )
 WITH_NUMPY = (
     "edge_agent.client.app",

@@ -115,3 +115,12 @@ def test_the_first_step_does_not_import_numpy() -> None:
     """It would start a thread for each core in every client."""
     program = f"import sys, {', '.join(fork_servers.BEFORE_NUMPY)}; sys.exit('numpy' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program]).returncode == 0
+
+
+@pytest.mark.slow
+def test_the_first_step_builds_the_parser_of_rules_and_keeps_the_recursion_limit() -> None:
+    program = (
+        f"import sys; limit = sys.getrecursionlimit(); import celpy, {', '.join(fork_servers.BEFORE_NUMPY)}; "
+        "print(celpy.CELParser.CEL_PARSER is not None, sys.getrecursionlimit() == limit)"
+    )
+    assert subprocess.check_output([sys.executable, "-c", program], text=True).split() == ["True", "True"]
