@@ -6,7 +6,7 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-print-directory
 .PHONY: help simulate images install test test-all test-fast test-torch lint generate docs pictures flower-examples promises bench chaos sequences mutants fuzz lock clean
 .PHONY: test-slow test-conformance test-machine test-kubernetes lanes lint-alone docs-alone real-tables real-models
-.PHONY: test-lowest test-newest-flower full-environments
+.PHONY: test-lowest test-newest-flower full-environments torch-environment
 .PHONY: release-check dist dist-notes dist-wheel dist-site dist-manifests dist-charts dist-images test-dist push-images push-charts sign
 
 # Python keeps what it has compiled, whatever the shell says: a process that finds nothing compiled takes three times as
@@ -23,9 +23,9 @@ ENVIRONMENT := $(PYTHON) tools/environment.py
 LANES := $(filter test test-slow test-conformance test-machine test-kubernetes,$(MAKECMDGOALS))
 # Named together with a lane, these run beside its tests. mypy alone would leave a core idle for minutes.
 CHECKS := $(if $(LANES),$(filter lint docs,$(MAKECMDGOALS)))
-# 0 leaves the clusters out of test-kubernetes and test-all. Their tests on API servers still run.
+# 0 leaves the clusters out of test-kubernetes. Its tests on API servers still run.
 CLUSTERS ?=
-# One part of test-all or release-check, such as labs. .github/workflows/weekly.yaml and docs/contribute/testing.md list them.
+# Some parts of release-check or test-all, such as labs-1. docs/contribute/testing.md lists them.
 PART ?=
 SEQUENCES ?= 2000
 FAST := $(wildcard tests/unit tests/contract tests/golden tests/loopback tests/scenarios)
@@ -73,21 +73,23 @@ full-environments:
 	@$(ENVIRONMENT) .venv-mlflow-server mlflow-server
 	@$(ENVIRONMENT) .venv-model-clients model-clients
 
-test-all: full-environments  ## run every test, with torch and on the newest versions of Kubernetes
-	@$(BIN)/python tools/run_tests.py --all --part "$(PART)" --clusters "$(CLUSTERS)" $(ARGS)
-	@$(if $(PART),,$(MAKE) test-torch)
-
-release-check: full-environments  ## check this commit for a release; a second call repeats what has not passed (Debian as root)
+torch-environment:
 	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
-	@$(BIN)/python -m tools.release_check --registry '$(REGISTRY)' --part '$(PART)'
+
+RELEASE_CHECK = @$(BIN)/python -m tools.release_check $@ --registry '$(REGISTRY)' --part '$(PART)'
+
+release-check: full-environments  ## run the parts that a release must pass (PART='kind-1 ci'; Debian as root)
+	$(RELEASE_CHECK)
+
+test-all: full-environments  ## run these parts on the newest Kubernetes, and the weekly tests
+	$(RELEASE_CHECK)
 
 test-fast:  ## run the unit, contract, golden, loopback and scenario tests, without the slow ones
 	@$(ENVIRONMENT) .venv base dev
 	$(PYTEST) -n auto --dist loadfile -m "not torch and not process and not slow and not controlplane and not machine and not full" $(ARGS) $(FAST)
 	@echo "Skipped: the other tests that start processes or take long. To include them: make test test-slow"
 
-test-torch:  ## run the tests that need torch, in a separate environment (about 6 GB)
-	@$(ENVIRONMENT) .venv-torch torch lora xgboost real-models
+test-torch: torch-environment  ## run the tests that need torch, in a separate environment (about 6 GB)
 	.venv-torch/bin/python -m pytest -m "torch and not cluster" $(ARGS) tests
 
 # These tests use most of the libraries: the commands, a simulation, a model server and the client of Kubernetes.

@@ -7,7 +7,7 @@ Up to three parts run at once, because two of them mostly wait: the tests withou
 servers, and those on clusters. The last two begin when the programs of a cluster are in the cache. The output
 of a part is kept until the parts before it have ended. `--checks` names targets of make that run beside them.
 
-    .venv/bin/python tools/run_tests.py [--lanes "LANE..." | --all [--part NAME]] [--clusters 0] [PYTEST'S...]
+    .venv/bin/python tools/run_tests.py [--lanes "LANE..."] [--clusters 0] [PYTEST'S...]
 """
 
 from __future__ import annotations
@@ -52,23 +52,8 @@ NOT_FULL = "Left out: the tests marked full and those that need torch. To includ
 
 WITHOUT_CLUSTERS = "tests without Kubernetes"
 API_SERVERS = "tests on real API servers"
-LABS = "tests that start their own clusters"
 FEDERATIONS = "tests of a federation on real clusters"
 FEDERATION = "tests/cluster/federation"
-LARGE_TESTS = {
-    "tests of the images with torch": f"{FEDERATION}/test_torch.py",
-    "test of an app with torchvision": f"{FEDERATION}/test_real_apps.py::test_pinned_torch_with_torchvision",
-    "test of clinic-lora": f"{FEDERATION}/test_texts.py",
-}
-"""Each gets a new lab, because a lab keeps its copies of torch until it is removed."""
-PARTS = {
-    "local": WITHOUT_CLUSTERS,
-    "api-servers": API_SERVERS,
-    "labs": LABS,
-    "federations": FEDERATIONS,
-    **dict(zip(("torch-images", "torchvision", "clinic-lora"), LARGE_TESTS, strict=True)),
-}
-"""The title of each part of `--all`, by its name for `--part`."""
 
 
 @dataclass(frozen=True)
@@ -128,17 +113,14 @@ def list_local_directories() -> tuple[str, ...]:
     )
 
 
-def plan(
-    findings: Findings, lanes: Collection[str] = LANES, *, everything: bool = False, clusters: str = ""
-) -> Plan:
+def plan(findings: Findings, lanes: Collection[str] = LANES, *, clusters: str = "") -> Plan:
     """Which parts of these lanes run on a machine like this.
 
-    everything: with the tests marked full, and those whose pods run torch.
     clusters: "0" leaves clusters out.
     """
 
     def chosen(markers: str) -> tuple[str, str]:
-        return "-m", markers if everything else f"({markers}) and not full and not torch"
+        return "-m", f"({markers}) and not full and not torch"
 
     places = list_local_directories()
     left_out = []
@@ -152,7 +134,7 @@ def plan(
     elif MACHINE in lanes:
         local.append("machine")
     # One call for these lanes, because each call takes half a minute to load the tests.
-    markers = chosen(f"({' or '.join(local)}) and not controlplane and not torch")
+    markers = chosen(f"({' or '.join(local)}) and not controlplane")
     # A worker waits for a sixth of its time. One more uses that time, also after the other parts have ended.
     workers = ("-n", str(CORES + 1), *AT_ONCE)
     local_parts = (Part(WITHOUT_CLUSTERS, (*markers, *workers, IN_ORDER), places),) if local else ()
@@ -160,12 +142,8 @@ def plan(
         return Plan(local_parts, left_out=tuple(left_out))
 
     api_workers = ("-n", str(CORES), *AT_ONCE)
-    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane and not torch"), *api_workers), places)]
-    not_large = [f"--deselect={tests}" for tests in LARGE_TESTS.values()]
-    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION, *not_large))]
-    if everything:  # separate calls, so that each removes its clusters before the next starts
-        on_clusters.insert(0, Part(LABS, ("tests/cluster", f"--ignore={FEDERATION}")))
-        on_clusters += [Part(title, (*chosen("cluster"), tests)) for title, tests in LARGE_TESTS.items()]
+    on_api_servers = [Part(API_SERVERS, (*chosen("controlplane"), *api_workers), places)]
+    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION))]
     if findings.no_api_server and not findings.lacking:
         on_api_servers = []
         left_out.append(f"Left out: {API_SERVERS}: {findings.no_api_server}")
@@ -175,16 +153,6 @@ def plan(
     return Plan(
         local_parts, tuple(on_api_servers), tuple(on_clusters), bool(findings.lacking), tuple(left_out)
     )
-
-
-def select_part(whole: Plan, name: str) -> Plan:
-    """Return the plan with only this one of PARTS. It is empty if the machine cannot run that part."""
-    local, on_api_servers, on_clusters = (
-        tuple(part for part in parts if part.title == PARTS[name])
-        for parts in (whole.local, whole.on_api_servers, whole.on_clusters)
-    )
-    make_programs = whole.make_programs and bool(on_api_servers or on_clusters)
-    return Plan(local, on_api_servers, on_clusters, make_programs, whole.left_out)
 
 
 def narrow_to_files(part: Part) -> Part:
@@ -224,22 +192,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run every part, so that one that fails hides nothing of the others; the exit status of the first that
     fails, and 1 where nothing ran or CI would leave something out.
     """
-    from hanse.lab import programs, releases
+    from hanse.lab import programs
 
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
-    parser.add_argument("--all", action="store_true", dest="everything")
     parser.add_argument("--lanes", type=str.split, default=LANES)
     parser.add_argument("--checks", type=str.split, default=())
     parser.add_argument("--clusters", choices=("", "0", "1"), default="")
-    parser.add_argument("--part", choices=("", *PARTS), default="")
     options, further = parser.parse_known_args(arguments)
     in_ci = os.environ.get("CI") in {"true", "1"}
-    minors = tuple(releases.KUBERNETES) if options.everything else (programs.quickest_minor(),)
-    os.environ[MINOR_VARIABLE] = minors[0]
+    minors = (os.environ.setdefault(MINOR_VARIABLE, programs.quickest_minor()),)
     findings = Findings() if set(options.lanes) <= {TEST, SLOW, CONFORMANCE} else inspect_machine(minors)
-    todo = plan(findings, options.lanes, everything=options.everything, clusters=options.clusters)
-    if options.part:
-        todo = select_part(todo, options.part)
+    todo = plan(findings, options.lanes, clusters=options.clusters)
     if todo.on_api_servers:
         print(f"Looking for the {API_SERVERS}", flush=True)
         todo = replace(todo, on_api_servers=tuple(map(narrow_to_files, todo.on_api_servers)))
@@ -250,8 +213,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(line)
     if other_lanes := [lane for lane in LANES if lane not in options.lanes]:
         print(f"Other lanes have more tests: make {' '.join(other_lanes)}")
-    if not options.everything:
-        print(NOT_FULL)
+    print(NOT_FULL)
     if todo.left_out and in_ci:
         print("In CI every part has to run.", file=sys.stderr)
         return failed or 1

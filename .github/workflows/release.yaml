@@ -34,25 +34,18 @@ jobs:
       - run: apt-get update && apt-get install -y lsof && git config --global --add safe.directory "$PWD"
       - run: make test test-slow test-conformance
 
-  # It also builds what is published, except the files for Arm.
-  check:
-    runs-on: ${{ vars.WEEKLY_RUNNER || 'ubuntu-24.04' }}
-    defaults: {run: {shell: "as-root {0}"}}
-    timeout-minutes: 360
+  tag:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
     steps:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
-        # The tests of upgrades install earlier commits.
-        with: {persist-credentials: false, fetch-depth: 0}
-      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
-      - uses: ./.github/actions/lab-host
-      - run: apt-get install -y r-base-core
+        with: {persist-credentials: false}
       - run: make dist-notes ARGS="--git-tag $GITHUB_REF_NAME"
-      - run: make release-check
-      - name: Show the logs
-        if: failure()
-        run: tail -n 2000 build/release-check/*/*.log
-      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
-        with: {name: files, path: dist, compression-level: 0, if-no-files-found: error}
+
+  check:
+    needs: tag
+    uses: ./.github/workflows/parts.yaml
+    with: {target: release-check}
 
   dockerfile:
     strategy:
@@ -109,7 +102,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
       - uses: ./.github/actions/lab-host
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with: {path: dist, merge-multiple: true}
+        with: {name: files, path: dist}
       - run: make test-dist
 
   publish:
@@ -124,7 +117,7 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with: {persist-credentials: false}
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
-        with: {path: dist, merge-multiple: true}
+        with: {pattern: "{files,arm-*}", path: dist, merge-multiple: true}
       - uses: azure/setup-helm@9bc31f4ebc9c6b171d7bfbaa5d006ae7abdb4310 # v5.0.1
         with: {version: v4.2.0}
       - uses: imjasonh/setup-crane@31b88efe9de28ae0ffa220711af4b60be9435f6e # v0.4

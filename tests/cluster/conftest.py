@@ -27,11 +27,8 @@ from tests.fakes import controlplane, release_files
 EDGES = 2
 MINOR = os.environ.get(controlplane.MINOR_VARIABLE) or programs.quickest_minor()
 """The minor version of Kubernetes of all labs, unless a test is about another one."""
-_PART = os.environ.get("HANSE_TEST_PART", "")
-CHECKOUT = hashlib.sha256(f"{Path(__file__).resolve()}{_PART}".encode()).hexdigest()[:6]
-"""Ends the name of each lab. Two checkouts, or two parts of a release's check, may test at once, and what a
-killed run left is found again.
-"""
+CHECKOUT = hashlib.sha256(bytes(Path(__file__).resolve())).hexdigest()[:6]
+"""Ends the name of each lab. Two checkouts may test at once, and what a killed run left is found again."""
 TIMEOUT_SECONDS = 3600
 """Any test may be the first that needs a program or an image, and building those can take half an hour."""
 _places = itertools.count(1)

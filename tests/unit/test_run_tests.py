@@ -16,7 +16,7 @@ NO_SERVER = "no etcd"
 NO_ROOT = {"no_lab": "a bare lab needs root", "no_root": "run make as root on Linux"}
 NOTHING = {"no_api_server": NO_SERVER, "lacking": ("etcd", "kubelet")}
 """Found on a machine with an empty cache."""
-WITHOUT, SERVERS, LABS, FEDERATION = tool.WITHOUT_CLUSTERS, tool.API_SERVERS, tool.LABS, tool.FEDERATIONS
+WITHOUT, SERVERS, FEDERATION = tool.WITHOUT_CLUSTERS, tool.API_SERVERS, tool.FEDERATIONS
 MARKS = ("slow", "conformance", "controlplane", "machine", "full", "torch")
 
 
@@ -28,10 +28,6 @@ def parts_of(plan: tool.Plan) -> tuple[tool.Part, ...]:
     ("findings", "options", "want_parts", "want_made", "want_left_out"),
     [
         pytest.param({}, {}, (WITHOUT, SERVERS, FEDERATION), False, (), id="everything is there"),
-        pytest.param(
-            {}, {"everything": True}, (WITHOUT, SERVERS, LABS, FEDERATION, *tool.LARGE_TESTS), False, (),
-            id="make test-all",
-        ),
         pytest.param(NOTHING, {}, (WITHOUT, SERVERS, FEDERATION), True, (), id="nothing is in the cache"),
         pytest.param(
             {"lacking": ("kubelet",)}, {}, (WITHOUT, SERVERS, FEDERATION), True, (),
@@ -73,9 +69,7 @@ def test_make_test_is_the_same_for_every_user_and_machine() -> None:
 
 @pytest.mark.parametrize("has_marks", list(itertools.product((False, True), repeat=len(MARKS))))
 def test_marks_choose_one_lane(has_marks: tuple[bool, ...]) -> None:
-    """The lane that `make promises` names runs a test once, and no other does. `make test-all` runs each
-    test once, and calls `make test-torch` for the rest.
-    """
+    """The lane that `make promises` names runs a test once, and no other does."""
     names = dict(zip(MARKS, has_marks, strict=True))
     lane = tool.lane_of([mark for mark in MARKS if names[mark]])
 
@@ -84,7 +78,6 @@ def test_marks_choose_one_lane(has_marks: tuple[bool, ...]) -> None:
 
     for lanes in (*([one] for one in tool.LANES), tool.LANES):
         assert runs(tool.plan(tool.Findings(), lanes)) == (lane in lanes), lanes
-    assert runs(tool.plan(tool.Findings(), everything=True)) == (not names["torch"])
 
 
 def test_ci_runs_all_lanes_in_one_call() -> None:
@@ -114,8 +107,8 @@ def test_no_job_starts_clusters_in_a_container() -> None:
         "test-kubernetes",
         "test-dist",
         "release-check",
-        "PART=labs",
-        "PART=federations",
+        "test-all",
+        "$TARGET",
         "--on kind",
     )
     for workflow in (ROOT / ".github/workflows").glob("*.yaml"):
@@ -128,29 +121,6 @@ def test_a_job_types_the_readmes_command_for_kind() -> None:
         line for line in (ROOT / "README.md").read_text().splitlines() if "--on kind --edges" in line
     )
     assert command.strip() in (ROOT / ".github/workflows/pull-request.yaml").read_text()
-
-
-def test_the_weekly_jobs_run_each_part_of_all_tests_once() -> None:
-    jobs = yaml.safe_load((ROOT / ".github/workflows/weekly.yaml").read_text())["jobs"]
-    targets = [target for job in ("make", "clusters") for target in jobs[job]["strategy"]["matrix"]["target"]]
-    names = [target.partition("PART=")[2] for target in targets if target.startswith("test-all")]
-    whole = tool.plan(tool.Findings(), everything=True)
-    assert tuple(part for name in names for part in parts_of(tool.select_part(whole, name))) == parts_of(
-        whole
-    )
-    assert "test-torch" in targets
-
-
-def test_a_part_that_cannot_run_leaves_nothing_that_could_pass() -> None:
-    plan = tool.select_part(tool.plan(tool.Findings(**NO_ROOT, **NOTHING), everything=True), "labs")
-    assert not tool.run_plan(plan, (), ()) and "a bare lab needs root" in plan.left_out[-1]
-
-
-@pytest.mark.parametrize("tests", tool.LARGE_TESTS.values())
-def test_the_large_tests_exist(tests: str) -> None:
-    """Otherwise only the weekly run would notice a new name."""
-    path, _, name = tests.partition("::")
-    assert (f"def {name}(" if name else "def test_") in (ROOT / path).read_text()
 
 
 def test_every_directory_with_tests_is_in_each_plan() -> None:

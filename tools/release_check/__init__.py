@@ -1,4 +1,5 @@
-"""`make release-check`: all that a commit must pass before it gets a version's tag.
+"""`make release-check`: all that a version must pass before it gets its tag, in parts that run alone.
 
-`parts` says what runs and in which order, `record` keeps what has passed, and `running` runs the rest.
+`parts` divides the tests, and `running` runs one part. `make test-all` runs the same parts on the newest
+Kubernetes, and one more with the weekly tests.
 """

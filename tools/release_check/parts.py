@@ -1,82 +1,90 @@
-"""The parts of the check, and their order."""
+"""The parts of the check. It needs no package, and prints their names as JSON for a workflow's matrix.
+
+python3 -m tools.release_check.parts release-check|test-all
+"""
 
 from __future__ import annotations
 
-import collections
-import dataclasses
+import json
 import sys
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
-from tools import promises, run_tests
+from tools import run_tests
 
-CI, DIST, MODES = "ci", "dist", "modes"
-TORCH_LABS = ("torch-images", "torchvision", "clinic-lora")
-"""A lab with torch needs a lot of disk space, so these run one after the other."""
-WITHOUT_LABS = ("processes", MODES, "local", "torch")
-"""One of these at a time uses what two labs leave of two cores."""
-STAGES = (
-    [(DIST,)],
-    [WITHOUT_LABS, ("labs",), ("federation",), TORCH_LABS, ("kind",), ("platforms",)],
-    [(CI,)],
-)
-"""A stage begins when the one before has ended. Its sequences of parts run side by side, the longest first.
+if TYPE_CHECKING:
+    from tools import promises
 
-`ci` is last because it is the least likely to fail: each change must pass it.
-"""
-WITHOUT_DIST = (CI, DIST, MODES)
-"""These parts use no file of `make dist`."""
-PARTS_AT_ONCE = 3
-"""A lab often waits, but its clusters use the CPU even then. So more parts at once take longer."""
-NAMES = tuple(name for stage in STAGES for sequence in stage for name in sequence)
-TORCH_PYTHON = ".venv-torch/bin/python"
-TIMEOUT_SECONDS = 3600
-"""The limit of a test that has no mark `timeout`. It may first have to build a program."""
-PYTEST_OPTIONS = (
-    *("-v", "--capture=no", "--durations=0", "--durations-min=5", f"--timeout={TIMEOUT_SECONDS}"),
-    "--override-ini=tmp_path_retention_policy=failed",  # the labs need the disk
-)
+CI, WEEKLY = "ci", "weekly"
+MOST_MINUTES = 45
+"""For one part on two cores with a warm cache. If a part takes longer, give its group more parts."""
+GROUPS = {
+    "local": 1,
+    "processes": 4,
+    "modes": 2,
+    "torch": 2,
+    "labs": 5,
+    "federation": 3,
+    "platforms": 3,
+    "torch-images": 1,
+    "torchvision": 1,
+    "clinic-lora": 1,
+    "kind": 2,
+    CI: 1,
+    WEEKLY: 1,
+}
+"""Into how many parts each group of tests is divided."""
+WITHOUT_LABS = ("local", "processes", "modes", "torch")
+WITH_TORCH = ("torch", "torch-images", "torchvision", "clinic-lora")
+WITHOUT_DIST = ("modes", CI)
+"""These groups use no file of `make dist`."""
+OWN_LABS = {
+    "torchvision": f"{run_tests.FEDERATION}/test_real_apps.py::test_pinned_torch_with_torchvision",
+    "clinic-lora": f"{run_tests.FEDERATION}/test_texts.py",
+}
+"""Each is a group, because a lab keeps its copies of torch until it is removed."""
 
-
-@dataclasses.dataclass(frozen=True)
-class Part:
-    """tests: if the command is pytest, the ids of the cases that it must pass."""
-
-    name: str
-    command: tuple[str, ...]
-    tests: tuple[str, ...] = ()
-
-    @property
-    def needs_dist(self) -> bool:
-        return self.name not in WITHOUT_DIST
-
-
-def plan(cases: Sequence[promises.Case], registry: str) -> dict[str, Part]:
-    """Return the parts by name. Each case of the lane `release-check` is in one of them."""
-    parts = [Part(CI, ("bash", ".ci/run")), Part(DIST, ("make", "dist", f"REGISTRY={registry}"))]
-    node_ids = collections.defaultdict(list)
-    for case in cases:
-        if case.lane == run_tests.RELEASE:
-            node_ids[_choose_part(case)].append(case.node_id)
-    for name, tests in node_ids.items():
-        python = TORCH_PYTHON if name == "torch" else sys.executable
-        parts.append(Part(name, (python, "-m", "pytest", *PYTEST_OPTIONS), tuple(tests)))
-    return {part.name: part for part in parts}
+_PLACES = {
+    f"{group}-{index + 1}" if count > 1 else group: (group, index)
+    for group, count in GROUPS.items()
+    for index in range(count)
+}
 
 
-def _choose_part(case: promises.Case) -> str:
-    for name, title in run_tests.PARTS.items():
-        if title in run_tests.LARGE_TESTS and case.node_id.startswith(run_tests.LARGE_TESTS[title]):
-            return name
-    if {"cluster", "torch"} <= case.marks:
-        return "torch-images"
+def list_names(target: str) -> list[str]:
+    """Return the parts of this target of make."""
+    return [name for name in _PLACES if name != WEEKLY or target == run_tests.WEEKLY]
+
+
+def find_group(name: str) -> str:
+    return _PLACES[name][0]
+
+
+def select_tests(name: str, cases: Sequence[promises.Case]) -> list[str]:
+    """Return the ids of a part's tests. Neighbors stay together, because they share their fixtures."""
+    group, index = _PLACES[name]
+    tests = [case.node_id for case in cases if choose_group(case) == group]
+    return tests[len(tests) * index // GROUPS[group] : len(tests) * (index + 1) // GROUPS[group]]
+
+
+def choose_group(case: promises.Case) -> str:
+    if case.lane != run_tests.RELEASE:
+        return WEEKLY if case.lane == run_tests.WEEKLY else CI
+    for group, tests in OWN_LABS.items():
+        if case.node_id.startswith(tests):
+            return group
+    if "torch" in case.marks:
+        return "torch-images" if "cluster" in case.marks else "torch"
     if case.node_id.startswith("tests/cluster/on_kind/"):
         return "kind"
     if case.node_id.startswith(run_tests.FEDERATION):
         return "federation" if "shared_lab" in case.marks else "labs"
     if "cluster" in case.marks:
         return "platforms"
-    if "torch" in case.marks:
-        return "torch"
     if case.node_id.startswith("tests/conformance/test_modes.py"):
-        return MODES
+        return "modes"
     return "processes" if case.node_id.startswith("tests/process/") else "local"
+
+
+if __name__ == "__main__":
+    print(json.dumps(list_names(sys.argv[1])))

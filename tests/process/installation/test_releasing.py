@@ -24,7 +24,6 @@ from hanse.lab import programs
 from tests.cluster import labs
 from tests.fakes import controlplane, fast_yaml, helm
 from tools import conda, releasing
-from tools.release_check import parts
 from tools.releasing import ROOT, run
 
 pytestmark = pytest.mark.process
@@ -47,16 +46,19 @@ def make(target: str, directory: Path, options: str = "", registry: str = "own.e
 
 
 def test_the_workflow_runs_every_step_through_make() -> None:
-    targets = " ".join(re.findall(r"run: make ([a-z -]+)", WORKFLOW.read_text())).split()
-    targets += parts.plan([], "own.example/hanse")[parts.DIST].command[1:]  # `make release-check` calls this
+    workflows = WORKFLOW.read_text() + WORKFLOW.with_name("parts.yaml").read_text()
+    targets = " ".join(re.findall(r"run: make ([a-z -]+)", workflows)).split()
     assert set(re.findall(r"releasing (\S+)", run("make", "-nC", ROOT, *targets))) == set(releasing.STEPS)
 
 
 def test_nothing_is_published_before_the_tests_have_passed() -> None:
     jobs = fast_yaml.load(WORKFLOW.read_text())["jobs"]
     assert [name for name, job in jobs.items() if "permissions" in job] == ["publish"]
-    commands = [step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]]
-    lanes = ("release-check", "test test-slow test-conformance", "test-dist")
+    commands = [
+        step.get("run", "") for name in jobs["publish"]["needs"] for step in jobs[name].get("steps", ())
+    ]
+    assert "check" in jobs["publish"]["needs"] and jobs["check"]["with"] == {"target": "release-check"}
+    lanes = ("test test-slow test-conformance", "test-dist")
     assert {f"make {targets}" for targets in lanes} <= set(commands)
     assert not re.search(r"\bCI(=false|:)|CLUSTERS", WORKFLOW.read_text()), "it could pass without a pod"
     assert tuple(jobs["python"]["strategy"]["matrix"]["python"]) == contents.IMAGE_PYTHONS
