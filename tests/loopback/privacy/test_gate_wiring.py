@@ -112,6 +112,21 @@ def test_the_hold_of_an_earlier_gates_route_is_removed(edge: GatedEdge) -> None:
     waiting.until(lambda: edge.hold() is None)
 
 
+def test_the_hold_of_an_open_route_outlasts_the_removal_of_others(
+    edge: GatedEdge, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(hold_watch, "POLL_SECONDS", 0.01)
+    edge.open()
+    edge.call_by_hand()
+    holds.HoldFile(edge.routes.path, edge.route).show(NOT_ATTESTED)
+    (edge.routes.path / "closed").mkdir()
+    other = holds.HoldFile(edge.routes.path, edge.route.model_copy(update={"name": "closed"}))
+    for _ in range(2):  # the pass that removes the first has ended when the second is removed
+        other.show(NOT_ATTESTED)
+        waiting.until(lambda: other.read() is None)
+    assert edge.hold() == NOT_ATTESTED
+
+
 def test_the_refusal_of_an_aggregator_ends_with_its_route(
     edge: GatedEdge, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -15,7 +15,7 @@ from edge_agent.agent.gate_control import revisions
 from edge_agent.agent.owner import owner_objects
 from edge_agent.client import folder_check
 from edge_agent.policy import decision
-from federation.api import meta
+from federation.api import meta, release
 from federation.runtime import pods
 from hanse.doctor import dataset_checks, in_pod
 from tests.fakes import client_pods
@@ -68,6 +68,14 @@ def test_the_client_and_its_check_mount_only_the_folder() -> None:
     for container in (check, client):
         mounts = [mount for mount in container["volumeMounts"] if mount["name"] == volume["name"]]
         assert [(mount["subPath"], mount["readOnly"]) for mount in mounts] == [("lines/a", True)]
+
+
+def test_a_folder_is_checked_under_an_egress_policy_too() -> None:
+    allowed = decision.Allowed("rule", release=release.Release())
+    workload = client_pods.make(allowed=allowed, offer=offer_of(folder("a")))
+    (check,) = pods.pod(workload, pods.Platform())["spec"]["initContainers"]
+    assert {"edge_agent.client.network_check", "--folder=/data"} <= set(check["command"])
+    assert "/data" in [mount["mountPath"] for mount in check["volumeMounts"]]
 
 
 def test_a_whole_claim_and_the_copies_of_a_private_folder_get_no_check() -> None:
