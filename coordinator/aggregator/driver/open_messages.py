@@ -16,9 +16,9 @@ from coordinator.aggregator.driver import (
     stragglers,
 )
 from coordinator.aggregator.journal import database, entries
-from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.rounds import events, instructions
 from coordinator.aggregator.rounds import machine as rounds
+from coordinator.aggregator.updates import measurements
 from federation.system import failpoints
 
 
@@ -143,7 +143,7 @@ class OpenMessages:
             self._journal.append(entries.Dropped(message_id=message_id))
 
     def _record(
-        self, push: payloads.Push, result: Message | None, transfer: assembly.Transfer | None
+        self, push: payloads.Push, result: Message | None, transfer: measurements.Transfer | None
     ) -> None:
         transferred = self._progress.get_bytes(self._machine.cluster(push.node))
         self._progress.recorder.settled(push.message_id, result, transfer, transferred)

@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 from flwr.app import Message
 
 from coordinator.aggregator.journal import entries
-from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.rounds import events
+from coordinator.aggregator.updates import measurements
 from federation.wire import codec
 
 
@@ -37,7 +37,7 @@ class ReceivedReply:
     verdict: events.Verdict
     build: Callable[[str], Message]
     entry: tuple[entries.Received, bytes] | None = None
-    transfer: assembly.Transfer | None = None
+    transfer: measurements.Transfer | None = None
 
     def readdress(self, message_id: str) -> ReceivedReply:
         """Return the reply to an attempt as the reply to its message."""

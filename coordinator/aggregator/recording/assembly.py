@@ -6,7 +6,6 @@ round, because some strategies let clients train while they make further version
 
 from __future__ import annotations
 
-import contextlib
 import dataclasses
 import hashlib
 import math
@@ -16,7 +15,7 @@ from typing import Any, Final
 
 from coordinator.aggregator.recording import client_stops, round_metrics
 from coordinator.aggregator.rounds import instructions
-from coordinator.aggregator.updates import drift
+from coordinator.aggregator.updates import drift, measurements
 from federation.api import failures, reasons, release, release_words
 from federation.models import app_metrics, metric_noise, round_history
 from federation.wire import hanse_pb2 as pb
@@ -31,32 +30,6 @@ Answer = Mapping[str, object] | instructions.Error
 _REFUSED: Final = reasons.ClusterReason.UPDATE_REFUSED
 _FAILED: Final = frozenset({_REFUSED, reasons.ClusterReason.CLIENT_APP_FAILED})
 _REASONS: Final = frozenset(reason.value for reason in reasons.ClusterReason)
-
-
-@dataclasses.dataclass(slots=True)
-class Transfer:
-    """How a reply was received.
-
-    began_at, ended_at: when its first and its last byte arrived.
-    read_sketch: reads the sketch of the update, for its drift. The recorder calls it beside the next round.
-    is_echo, digests: see `updates.echoes`.
-    """
-
-    header: pb.MessageHeader
-    began_at: float
-    ended_at: float
-    checks_seconds: float = 0.0
-    read_sketch: Callable[[], drift.Sums | None] | None = None
-    sketch: drift.Sums | None = None
-    is_echo: bool = False
-    digests: frozenset[bytes] = frozenset()
-
-    def finish(self) -> None:
-        """Read the sketch, unless the update is gone, and release the update."""
-        if self.read_sketch is not None:
-            with contextlib.suppress(OSError, ValueError, EOFError):
-                self.sketch = self.read_sketch()
-            self.read_sketch = None
 
 
 @dataclasses.dataclass(slots=True, eq=False)
@@ -260,7 +233,7 @@ class Assembler:
         at: float,
         message_id: str,
         answer: Answer | None,
-        transfer: Transfer | None,
+        transfer: measurements.Transfer | None,
         transferred: tuple[int, int],
     ) -> None:
         message = self._open.pop(message_id, None)

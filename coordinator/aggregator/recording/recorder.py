@@ -19,6 +19,7 @@ from flwr.app import Message
 
 from coordinator.aggregator.recording import assembly, round_metrics, rounds_file
 from coordinator.aggregator.rounds import instructions
+from coordinator.aggregator.updates import measurements
 from federation.api import release_words
 from federation.models import app_metrics, cards, data_changes, metric_noise, round_history, unchanged_replies
 from federation.telemetry import logs
@@ -135,7 +136,7 @@ class Recorder:
     # -- what happens in a round -----------------------------------------------------------------
 
     def now(self) -> float:
-        """The time for `assembly.Transfer`, in seconds."""
+        """The time for `measurements.Transfer`, in seconds."""
         return self._clock()
 
     def sent(self, number: int, phase: str, messages: Mapping[str, str]) -> None:
@@ -150,7 +151,7 @@ class Recorder:
         self,
         message_id: str,
         reply: Message | None,
-        transfer: assembly.Transfer | None,
+        transfer: measurements.Transfer | None,
         transferred: tuple[int, int],
     ) -> None:
         """A message has its result.
