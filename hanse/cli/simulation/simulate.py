@@ -5,32 +5,22 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import dataclasses
-import enum
 import signal
 import sys
 from collections.abc import Iterator
-from pathlib import Path
-from typing import Annotated
 
 import typer
 from rich.console import Console
 
-from hanse.cli.common import help_pages, note_options, options, output, times
-from hanse.cli.simulation import lab
+from federation.models.runs import Notes
+from hanse.cli.common import help_pages, note_options, options, output
+from hanse.cli.simulation import lab, simulate_options
 from hanse.display import view
 from hanse.results import outcomes, run_notes
 from hanse.session import suggestions
-from hanse.session.errors import Refused
+from hanse.session.session import Session
 from hanse.simulation import examples, local_run, resuming, summary, sweep_settings
-from hanse.simulation.local import checkpoints, debugger, engine, fork_servers, pools
-
-
-class Where(enum.StrEnum):
-    """Where a simulation runs."""
-
-    PROCESS = "process"
-    BARE = "bare"
-    KIND = "kind"
+from hanse.simulation.local import checkpoints, debugger, engine, fork_servers
 
 
 @help_pages.grouped(
@@ -43,168 +33,33 @@ class Where(enum.StrEnum):
     }
 )
 def simulate(
-    place: Annotated[
-        Path | None,
-        typer.Argument(
-            metavar="[DIR]",
-            help="The project's directory (default: the current one if it has a training.yaml, otherwise the "
-            "example).",
-        ),
-    ] = None,
-    edges: Annotated[
-        int | None,
-        typer.Option(
-            help="The number of edges. Hanse uses the first N of DIR, and copies them if there are too few "
-            "(default: all).",
-            min=1,
-        ),
-    ] = None,
-    pool: Annotated[
-        bool | None,
-        typer.Option(
-            "--pool/--no-pool",
-            help="Run the edges in one process per core to save memory, which makes them share the state of "
-            f"libraries (default: with more than {pools.MOST_UNPOOLED} edges).",
-            show_default=False,
-        ),
-    ] = None,
-    clients_per_gpu: Annotated[
-        int | None,
-        typer.Option(
-            help="Allow at most N clients on a GPU at a time, across all runs of a sweep, while the others "
-            "wait (default: no limit).",
-            min=1,
-        ),
-    ] = None,
+    place: simulate_options.Place = None,
+    edges: simulate_options.Edges = None,
+    pool: simulate_options.Pool = None,
+    clients_per_gpu: simulate_options.ClientsPerGpu = None,
     settings: options.Settings = None,
-    sweep: Annotated[
-        list[str] | None,
-        typer.Option(
-            metavar="NAME=A,B",
-            help="Run once for each value of an app setting, a spec.PATH field, or partition.alpha, .edges "
-            f"or .seed. Repeat it for a grid of up to {sweep_settings.MAX_RUNS:,} runs.",
-        ),
-    ] = None,
-    parallel: Annotated[
-        int | None,
-        typer.Option(
-            help=f"How many runs of a sweep execute at a time, up to {sweep_settings.MAX_PARALLEL} (default: "
-            "depends on the cores).",
-            min=1,
-            max=sweep_settings.MAX_PARALLEL,
-        ),
-    ] = None,
+    sweep: simulate_options.Sweep = None,
+    parallel: simulate_options.Parallel = None,
     name: note_options.Name = None,
     note: note_options.Note = None,
     tags: note_options.Tags = None,
-    keep: Annotated[
-        Path | None,
-        typer.Option(
-            metavar="DIR",
-            help="Keep all of the processes' files in this directory, including private keys.",
-        ),
-    ] = None,
-    timeout: Annotated[
-        float | None,
-        times.option(
-            "Store the last model and stop after this time, such as 90s or 2h (default: once nothing has "
-            "happened for a round's deadline plus 5m)."
-        ),
-    ] = None,
-    resume: Annotated[
-        bool,
-        typer.Option(
-            "--resume",
-            help="Continue the latest interrupted or timed-out run with its original options, or the one "
-            "that DIR (a run or a project) selects. With --sweep, repeat only the runs that did not "
-            "complete.",
-        ),
-    ] = False,
-    drills: Annotated[
-        list[str] | None,
-        typer.Option(
-            "--drill",
-            metavar="EDGE@ROUND",
-            help="Kill an edge, EDGE.gate or `aggregator` when the round begins. Can be repeated.",
-        ),
-    ] = None,
+    keep: simulate_options.Keep = None,
+    timeout: simulate_options.Timeout = None,
+    resume: simulate_options.Resume = False,
+    drills: simulate_options.Drills = None,
     logs: options.Logs = False,
-    port: Annotated[
-        int,
-        typer.Option(
-            help="The coordinator's port (default: any free port).",
-            metavar="PORT",
-            min=0,
-            max=65535,
-            show_default=False,
-        ),
-    ] = 0,
+    port: simulate_options.Port = 0,
     track: options.TrackerUrl = None,
-    metrics_port: Annotated[
-        int | None,
-        typer.Option(
-            "--metrics-port",
-            metavar="PORT",
-            help="Serve Prometheus metrics at 127.0.0.1:PORT/metrics during the training.",
-            min=1,
-            max=65535,
-        ),
-    ] = None,
-    offline: Annotated[
-        bool,
-        typer.Option(
-            "--offline",
-            help="Block downloads by the app's libraries, as a cluster does.",
-        ),
-    ] = False,
-    private: Annotated[
-        bool,
-        typer.Option(
-            "--private",
-            help="Train with differential privacy, and compare with a run without it. Datasets without "
-            "spec.privacy use DIR/edges/privacy.yaml, or epsilon 3 per row.",
-        ),
-    ] = False,
-    masks: Annotated[
-        bool,
-        typer.Option(
-            "--masks",
-            help="Require secure aggregation among all edges, so that the hub sees only their sums.",
-        ),
-    ] = False,
-    on: Annotated[
-        Where,
-        typer.Option(
-            "--on",
-            help="Where to run: process (without Kubernetes), or on local clusters with bare or kind.",
-            metavar="WHERE",
-        ),
-    ] = Where.PROCESS,
-    kubernetes: Annotated[
-        str, typer.Option(metavar="MINOR", help="The minor version of Kubernetes, such as 1.34.")
-    ] = "",
+    metrics_port: simulate_options.MetricsPort = None,
+    offline: simulate_options.Offline = False,
+    private: simulate_options.Private = False,
+    masks: simulate_options.Masks = False,
+    on: simulate_options.On = simulate_options.Where.PROCESS,
+    kubernetes: simulate_options.Kubernetes = "",
     node_image: lab.NodeImage = "",
-    keep_lab: Annotated[
-        bool,
-        typer.Option(
-            "--keep-lab", help="Keep the clusters for the next run, and print how to reach and remove them."
-        ),
-    ] = False,
-    page: Annotated[
-        bool,
-        typer.Option(
-            "--ui",
-            help="Show the run in the web UI. In a terminal, the command then keeps running until Ctrl-C.",
-        ),
-    ] = False,
-    owned_edge: Annotated[
-        str,
-        typer.Option(
-            "--as-owner",
-            metavar="EDGE",
-            help="Act as this edge's owner: open its web UI, and make the training wait for your approval.",
-        ),
-    ] = "",
+    keep_lab: simulate_options.KeepLab = False,
+    page: simulate_options.Page = False,
+    owned_edge: simulate_options.OwnedEdge = "",
     form: output.Form = output.Output.TEXT,
 ) -> None:
     """Run a whole federation on this machine.
@@ -240,85 +95,124 @@ def simulate(
         owned_edge=owned_edge,
     )
     notes = run_notes.checked(name or "", note or "", tags or ())
-    on_clusters = on is not Where.PROCESS
-    if on_clusters and resume:
-        raise Refused("--resume is for --on process; a run on clusters leaves only its last model")
-    if on_clusters and (drills or port or metrics_port):
-        raise Refused(
-            "--drill, --port and --metrics-port are for --on process; `hanse lab cut EDGE` cuts a "
-            "cluster's link"
-        )
-    if on_clusters and (pool or clients_per_gpu):
-        option = "--pool" if pool else "--clients-per-gpu"
-        raise Refused(f"{option} is for --on process; on clusters each client is a pod")
-    if not on_clusters and (kubernetes or keep_lab):
-        raise Refused("--kubernetes and --keep-lab are for --on bare and --on kind")
-    if sweep and (on_clusters or keep or drills or port or metrics_port or page):
-        raise Refused(
-            "--on, --keep, --drill, --port, --metrics-port and --ui are for one run, not for "
-            "--sweep; `hanse ui` shows a sweep while it runs"
-        )
-    if owned_edge and (on_clusters or sweep):
-        raise Refused(
-            "--as-owner is for one run with --on process; on a cluster, use `hanse ui --kubeconfig`"
-        )
-    if logs and sweep:
-        raise Refused("--logs is for one run; after a sweep, `hanse logs RUN` shows the lines of each")
-    if parallel and not sweep:
-        raise Refused("--parallel is for the runs of --sweep")
-    console, is_quiet = Console(stderr=form.is_document), output.is_set(output.QUIET)
-    is_verbose = output.is_set(output.VERBOSE)
+    call = simulate_options.Invocation(
+        place=place,
+        sweep=sweep or [],
+        parallel=parallel,
+        keep=keep,
+        timeout=timeout,
+        resume=resume,
+        drills=drills or [],
+        logs=logs,
+        port=port,
+        metrics_port=metrics_port,
+        on=on,
+        kubernetes=kubernetes,
+        node_image=node_image,
+        keep_lab=keep_lab,
+        page=page,
+    )
+    simulate_options.check_combination(call, request)
     with _interruptible(), contextlib.ExitStack() as cleanup:
-        cleanup.callback(fork_servers.close)  # a command has no next run
+        cleanup.callback(fork_servers.close)  # only a notebook keeps them for its next run
         if sweep:
-            from hanse.cli.experiment import sweep_summary  # a single run does not wait for these imports
-            from hanse.simulation import sweeps
+            _run_sweep(session, request, notes, call, form)
+        else:
+            _run_once(*_plan(session, request, notes, call), call, form)
 
-            experiment = sweeps.Sweep(session, request, sweep_settings.parse(sweep), notes, timeout)
-            experiment.run(parallel, view.Silent() if is_quiet else view.Lines(console), resume=resume)
-            sweep_summary.show(session, experiment, form)
-            return
-        resumed = None
-        if resume:
-            keep, resumed = resuming.find(keep or place)
-            request = resuming.repeated(keep, resumed, request)
-        simulation = local_run.planned(
-            session, request, notes, keep=keep, timeout=timeout, resumed=resumed, on_clusters=on_clusters
-        )
-        simulation.options = dataclasses.replace(
-            simulation.options,
-            drills=tuple(map(engine.Drill.parse, drills or ())),
-            port=port,
-            metrics_port=metrics_port,
-            shows_logs=logs,
-            shows_routine_logs=is_verbose,
-            has_terminal=debugger.has_terminal(),
-        )
+
+def _run_sweep(
+    session: Session,
+    request: checkpoints.Request,
+    notes: Notes,
+    call: simulate_options.Invocation,
+    form: output.Output,
+) -> None:
+    from hanse.cli.experiment import sweep_summary  # a single run does not wait for these imports
+    from hanse.simulation import sweeps
+
+    experiment = sweeps.Sweep(session, request, sweep_settings.parse(call.sweep), notes, call.timeout)
+    display = view.Silent() if output.is_set(output.QUIET) else view.Lines(Console(stderr=form.is_document))
+    experiment.run(call.parallel, display, resume=call.resume)
+    sweep_summary.show(session, experiment, form)
+
+
+def _plan(
+    session: Session, request: checkpoints.Request, notes: Notes, call: simulate_options.Invocation
+) -> tuple[local_run.LocalRun, checkpoints.Request]:
+    """Return the run and its request, which with --resume is the request of the interrupted run."""
+    keep, resumed = call.keep, None
+    if call.resume:
+        keep, resumed = resuming.find(keep or call.place)
+        request = resuming.repeated(keep, resumed, request)
+    simulation = local_run.planned(
+        session,
+        request,
+        notes,
+        keep=keep,
+        timeout=call.timeout,
+        resumed=resumed,
+        on_clusters=call.on_clusters,
+    )
+    simulation.options = dataclasses.replace(
+        simulation.options,
+        drills=tuple(map(engine.Drill.parse, call.drills)),
+        port=call.port,
+        metrics_port=call.metrics_port,
+        shows_logs=call.logs,
+        shows_routine_logs=output.is_set(output.VERBOSE),
+        has_terminal=debugger.has_terminal(),
+    )
+    return simulation, request
+
+
+def _run_once(
+    simulation: local_run.LocalRun,
+    request: checkpoints.Request,
+    call: simulate_options.Invocation,
+    form: output.Output,
+) -> None:
+    """Train, and print the summary. Raises: typer.Exit unless the training has succeeded."""
+    console = Console(stderr=form.is_document)
+    shows_page = call.page or bool(request.owned_edge)
+    with contextlib.ExitStack() as cleanup:
         with local_run.environment_of(request), simulation.prepared():
-            if keep_lab:
+            if call.keep_lab:
                 cleanup.callback(_describe_kept_lab, console, simulation.plan.edges[0].name)
-            if page := page or bool(request.owned_edge):
-                from hanse.cli.training import ui  # only the page needs a web server
+            if shows_page:
+                from hanse.cli.training import ui  # only the web UI needs a web server
 
                 cleanup.enter_context(ui.beside(simulation.directory, request.owned_edge))
-            display = view.Silent() if is_quiet else view.for_console(console, is_verbose=is_verbose)
-            outcome = session.complete(
-                local_run.train_on_clusters(simulation, on.value, kubernetes, node_image, keep_lab, display)
-                if on_clusters
-                else simulation.train(display)
-            )
+            outcome = _train(simulation, call, console)
             _sum_up(simulation, request, outcome, console, form)
         if outcome.state == outcomes.INTERRUPTED:
             raise typer.Exit(output.INTERRUPTED)
-        if page and sys.stdout.isatty():
+        if shows_page and sys.stdout.isatty():
             _until_interrupted()
     if not outcome.succeeded:
         raise typer.Exit(output.FAILED)
 
 
+def _train(
+    simulation: local_run.LocalRun, call: simulate_options.Invocation, console: Console
+) -> outcomes.Outcome:
+    is_quiet, is_verbose = output.is_set(output.QUIET), output.is_set(output.VERBOSE)
+    display = view.Silent() if is_quiet else view.for_console(console, is_verbose=is_verbose)
+    if not call.on_clusters:
+        return simulation.session.complete(simulation.train(display))
+    return simulation.session.complete(
+        local_run.train_on_clusters(
+            simulation, call.on.value, call.kubernetes, call.node_image, call.keep_lab, display
+        )
+    )
+
+
 @contextlib.contextmanager
 def _interruptible() -> Iterator[None]:
-    """End with one sentence at Ctrl-C or SIGTERM. While an event loop runs, that handles the signals."""
+    """Turn Ctrl-C and SIGTERM into a one-line error instead of a traceback.
+
+    While the training's event loop runs, the loop handles these signals itself.
+    """
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         yield
@@ -345,7 +239,7 @@ def _sum_up(
             outcome.tracking = tracking.finish(simulation.session, simulation.directory, request.track)
         output.show(form, dataclasses.asdict(outcome))  # a program need not wait for a picture
         return
-    if continuation:  # the note above goes into log files, so only this one is shortened
+    if continuation:  # the note may be read later in a log file, so only the summary shortens the path
         continuation = resuming.next_command(suggestions.shorten(simulation.directory), request)
     summary.show(
         console,
