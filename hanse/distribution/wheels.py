@@ -7,14 +7,13 @@ from __future__ import annotations
 
 import os
 import platform
-import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable
 from pathlib import Path
 
-from federation.system import interpreter
+import uv
+
 from hanse.apps import indexes
 from hanse.distribution import cache
 
@@ -30,27 +29,29 @@ def install(lock: str, directory: Path, python: str, on_progress: cache.Progress
 
     Raises: WheelsMissing.
     """
-    last_error = ""
+    options = (
+        "--quiet", "--target", str(directory), "--no-deps", "--only-binary", ":all:", "--link-mode", "copy",
+        "--python", sys.executable, "--python-version", python,
+        "--python-platform", _PLATFORMS.get(platform.machine(), "linux"),
+        "--system-certs",  # as pip does, trust a proxy whose CA is installed on this machine
+    )  # fmt: skip
     with tempfile.TemporaryDirectory() as scratch:
         file = Path(scratch) / "lock.txt"
         file.write_text(lock)
-        for command in _installers(directory, python):
-            done = subprocess.run(
-                [*command, "--require-hashes", "-r", str(file)],
-                env=indexes.variables(os.environ),
-                capture_output=True,
-                text=True,
-            )
-            if done.returncode == 0:
-                _forget_scripts(directory)
-                return
-            last_error = (done.stderr.strip().splitlines() or [""])[-1]
-            on_progress(f"{Path(command[0]).name} did not manage: {last_error}")
-    raise WheelsMissing(
-        f"The Python packages of the images could not be installed ({last_error}); "
-        "they come from the package "
-        "index that pip uses, which must be reachable once."
-    )
+        done = subprocess.run(
+            [uv.find_uv_bin(), "pip", "install", *options, "--require-hashes", "-r", str(file)],
+            env=indexes.variables(os.environ),
+            capture_output=True,
+            text=True,
+        )
+    if done.returncode != 0:
+        last_error = (done.stderr.strip().splitlines() or [""])[-1]
+        on_progress(f"uv has failed: {last_error}")
+        raise WheelsMissing(
+            f"The Python packages of the images could not be installed ({last_error}); they come from the "
+            "package index that pip uses, which must be reachable once."
+        )
+    _forget_scripts(directory)
 
 
 def _forget_scripts(directory: Path) -> None:
@@ -58,21 +59,3 @@ def _forget_scripts(directory: Path) -> None:
     for record in directory.glob("*.dist-info/RECORD"):
         lines = record.read_bytes().splitlines(keepends=True)
         record.write_bytes(b"".join(line for line in lines if not line.lstrip(b"./").startswith(b"bin/")))
-
-
-def _installers(directory: Path, python: str) -> Iterable[list[str]]:
-    beside = Path(sys.executable).parent / "uv"
-    uv = str(beside) if beside.exists() else shutil.which("uv")
-    if uv:
-        yield [
-            uv, "pip", "install", "--quiet", "--target", str(directory), "--no-deps",
-            "--only-binary", ":all:", "--python", sys.executable,
-            "--python-version", python, "--link-mode", "copy",
-            "--python-platform", _PLATFORMS.get(platform.machine(), "linux"),
-        ]  # fmt: skip
-    # pip evaluates environment markers for the Python that runs it.
-    if python == "{}.{}".format(*sys.version_info[:2]):
-        yield [
-            *interpreter.command("pip"), "install", "--quiet", "--disable-pip-version-check", "--no-compile",
-            "--target", str(directory), "--no-deps", "--only-binary", ":all:",
-        ]  # fmt: skip

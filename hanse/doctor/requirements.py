@@ -18,6 +18,7 @@ import yaml
 
 from federation.kube import client
 from federation.system import releases
+from hanse.installed import manifest_files
 
 EARLIER_RELEASES = "earlier_releases.json"
 
@@ -83,9 +84,8 @@ def fields_of(definition: client.Object) -> set[str]:
 
 
 def _manifests(directory: Path, pattern: str) -> Iterator[client.Object]:
-    loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     for path in sorted(directory.glob(pattern)):
-        yield from yaml.load_all(path.read_text("utf-8"), loader)
+        yield from yaml.load_all(path.read_text("utf-8"), manifest_files.FAST_LOADER)
 
 
 def _permissions(role: client.Object) -> Iterator[str]:

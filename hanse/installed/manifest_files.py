@@ -13,7 +13,7 @@ from hanse.installed import bundled
 
 Manifest = dict[str, Any]
 
-_FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # PyYAML may be built without libyaml
+FAST_LOADER = getattr(yaml, "CSafeLoader", yaml.SafeLoader)  # PyYAML may be built without libyaml
 _IMAGE_NAMES: Final = re.compile(r"hanse/[a-z-]+")
 _ORDER: Final = (
     "Namespace", "CustomResourceDefinition", "ServiceAccount", "ClusterRole", "Role", "ClusterRoleBinding",
@@ -29,7 +29,7 @@ def _text(*path: str) -> str:
 
 def documents(*path: str) -> list[Manifest]:
     """Return the objects of a file below manifests/."""
-    return [manifest for manifest in yaml.load_all(_text(*path), _FAST_LOADER) if manifest is not None]
+    return [manifest for manifest in yaml.load_all(_text(*path), FAST_LOADER) if manifest is not None]
 
 
 def kustomization(*directory: str) -> Manifest:
