@@ -1,7 +1,7 @@
 """Divides the directory of a dataset.
 
-Each file is shared, or a person's, or a table. Any other file is refused, because its person
-is unknown. Hidden files are left out.
+Each file must be shared by all parts, belong to one person, or be a table. Any other file is refused,
+because Hanse cannot tell whose data it contains. Hidden files are skipped.
 """
 
 from __future__ import annotations
@@ -88,7 +88,7 @@ def divide(order: division_files.PartitionRequest) -> division_files.Summary:
 
 
 def _sync(order: division_files.PartitionRequest) -> None:
-    """On a cluster, the parts outlast a power failure, and the copies go on reading them."""
+    """Make the parts durable. On a cluster, the copies continue to read them after a power failure."""
     for target in order.targets.values():
         durable.sync_directory(target)
 
@@ -124,17 +124,18 @@ def _divide_table(
 
 
 class _NumberedTables:
-    """The tables without a key.
+    """Tracks the tables without a key, in which each row counts as a person and is assigned by its number.
 
-    Each has its own assignment of numbers to parts. With a common one, a copy could tell from its rows of one
-    table how far a person has moved the rows of another, sorted table.
+    Each table has its own assignment of row numbers to parts. With a shared assignment, a copy would get
+    the same row numbers of all tables. Its rows of one table could tell it which numbers those are, and
+    therefore how far a person has shifted the rows of another, sorted table.
     """
 
     def __init__(self) -> None:
         self._hash = hashlib.sha256()
         self._first_of_length: dict[int, table_parts.AssignedTable] = {}
         self._titles: dict[tuple[int, str | bytes], str] = {}
-        """The tables by their number of rows together with their stem, and with their digest."""
+        """The first table with a given number of rows and a given file stem or digest."""
 
     def prefix(self, name: PurePosixPath) -> str:
         """Return what precedes a row's number in its key. A single table is divided as in release 0.2.0."""
@@ -163,9 +164,11 @@ class _NumberedTables:
 
 
 def _sentence(notes: Mapping[str, Sequence[str]], *first: str) -> str:
-    """Return the notes about all tables as one bounded text.
+    """Join the notes into one string of limited length.
 
-    notes: the tables for each note.
+    Args:
+        notes: For each note, the tables that it applies to.
+        first: Sentences that come before the notes.
     """
     lines = (f"{sentences.listed(titles, 1)}: {note}" for note, titles in notes.items())
     sentence = "; ".join(filter(None, (*first, *lines))).encode(errors="replace").decode()

@@ -1,4 +1,4 @@
-"""The packages of Hanse's own images, and the versions with which Hanse's processes can live."""
+"""The packages in Hanse's own images, and the version ranges that Hanse needs in an app's process."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hanse.apps import image_locks
 from hanse.installed import bundled
 
 PARTS = ("sklearn", "torch", "transformers")
-"""What further images add to the plain one. Their names end with these words, as in `client-torch`."""
+"""The sets of packages that larger images add to the plain one, as in `client-torch`."""
 
 UNBOUND = {
     "hanse": {
@@ -35,8 +35,10 @@ UNBOUND = {
     },
     "flwr": {"grpcio-health-checking"},
 }
-"""These requirements do not bind an app. Its process does not import them for Hanse or Flower, or uses only
-what older versions have too.
+"""Requirements of Hanse and Flower that do not constrain an app's lock, and neither do their dependencies.
+
+In an app's process, Hanse and Flower either do not import these packages, or use only features that older
+versions have too.
 """
 
 _PIN = re.compile(r"^([A-Za-z0-9._-]+)==(\S+)(?: ; (.+?))? \\$", re.MULTILINE)

@@ -1,13 +1,18 @@
 """Lets a restarted Flower script continue where it was, although it has no `context.state`.
 
-A restarted client runs the beginning of its script again. So every load sees the same files and random
-numbers, and afterwards Hanse puts back what messages have changed. Nothing is predicted from the source.
+A script is a program that prepares its data and its model, and then calls `start_client`. Everything before
+that call is its *load*. Its state is wherever its author put it: in `self.round`, in a global optimizer, or
+in a checkpoint file.
+
+A restarted client has to run the load again. Hanse gives that load the same files and random numbers as the
+previous one, and afterwards puts back what the messages since then have changed. It finds those changes by
+comparing the state before and after each message, and never by analyzing the script's source.
 
 - `variables` keeps the script's variables, with the help of `library_state` and `large_values`.
 - `files` keeps the files in its directory, with the help of `listings`, `copies` and `arranging`.
 - `environment` keeps its environment variables.
-- `losses` judges what could not be restored.
+- `losses` decides whether something that was not restored counts as lost work.
 - `rehearsal` restarts a script before its first message, to see whether it can stop when idle.
 
-`client.startup` calls these parts around the load, and `restarts` around each message.
+`client.startup` calls these modules around the load, and `restarts` calls them around each message.
 """

@@ -1,7 +1,11 @@
-"""Gives a script's directory the content of a listing, from copies and from files that were moved aside.
+"""Makes a script's directory match a listing, using the copies and the files that were moved aside.
 
-A process may die at any step, and the next one then repeats all steps. So a name that is already aside is
-never replaced there: the file in the directory is then a product of the interrupted restart.
+Before a restarted script loads, the files that messages have changed are moved into a separate directory,
+called *aside*. After the load, they are moved back.
+
+The process may die at any step, and the next one then repeats all steps, so a file that is already aside is
+never overwritten there. For example, round 5 writes `model.pt`, a restart moves it aside, the load writes a
+fresh `model.pt`, and the process is killed. Moving that fresh file aside would destroy round 5's work.
 """
 
 from __future__ import annotations
@@ -19,25 +23,31 @@ from federation.runtime import processes
 from federation.system import durable
 
 _ORDERED_FILES, _MOST_WAITS = 100, 12
-"""Only the newest files wait for the next tick of the kernel's clock, which takes up to 10 ms."""
+"""For how many of the newest files `_restore_times` ensures distinct ctimes, and how often it tries.
+
+Each may have to wait for the next tick of the kernel's clock, which takes up to 10 ms.
+"""
 
 
 class Arranger:
-    """All methods may raise OSError, and rely on the last scan of the directory."""
+    """Moves, restores and removes the entries of a script's directory.
+
+    All methods may raise OSError. They rely on the directory's last scan, so the caller scans it first.
+    """
 
     def __init__(self, directory: listings.Directory, copied: copies.Copies, aside: pathlib.Path) -> None:
         self._directory, self._copies, self._aside = directory, copied, aside
 
     @property
     def is_restarting(self) -> bool:
-        """Whether `move_aside` was called, perhaps by an earlier process, and `discard_aside` was not."""
+        """Whether a restart has moved files aside and has not finished, perhaps in an earlier process."""
         return self._aside.exists()
 
     def can_restore(self, name: str, entry: Entry) -> bool:
         return not entry.is_file or self._copies.has(entry.content) or self._is_aside(name, entry)
 
     def move_aside(self, names: list[str]) -> None:
-        """Take these files and links out of the directory. Directories stay."""
+        """Move these files and links out of the directory. Subdirectories stay where they are."""
         durable.make_directory(self._aside, 0o700)
         for name in names:
             present, target = self._directory.entries.get(name, REMOVED), self._aside / name
@@ -49,9 +59,16 @@ class Arranger:
         durable.sync_several(self._aside, folders)
 
     def arrange(self, wanted: Listing, *, uses_aside: bool) -> list[str]:
-        """Give these names their versions, and return those for which that was not possible."""
+        """Restore each name in `wanted` to the version listed there.
+
+        Args:
+            uses_aside: Whether files that were moved aside may be moved back. Otherwise only copies are used.
+
+        Returns:
+            The names that could not be restored.
+        """
         failed = []
-        # Removals come first, because a link that replaces their directory would lead them elsewhere.
+        # Remove first. If `out` became a link before `out/a` was removed, a file elsewhere would be deleted.
         for name, entry in sorted(wanted.items(), key=lambda item: (item[1] != REMOVED, item[0])):
             if entry == OPEN_LOG:
                 if uses_aside:
@@ -62,9 +79,10 @@ class Arranger:
         return failed
 
     def _restore_times(self, wanted: Listing) -> None:
-        """Do this last, because changing a directory's entries changes its time.
+        """Restore the modification times. Do it last, because adding a file touches its directory.
 
-        Scripts often find their latest checkpoint by `getctime`. That time cannot be set, but its order can.
+        Scripts often find their latest checkpoint with `max(files, key=os.path.getctime)`. A ctime cannot be
+        set, but `utime` sets it to now, so touching the files from oldest to newest restores their order.
         """
         dated = sorted(
             (entry.modified_ns, name) for name, entry in wanted.items() if entry.is_file or entry.is_directory
@@ -80,7 +98,11 @@ class Arranger:
                     time.sleep(0.001 if position >= -_ORDERED_FILES else 0)
 
     def return_aside(self, *, replaces: bool) -> None:
-        """Undo `move_aside`. replaces: also where the directory has a file of that name by now."""
+        """Undo `move_aside`.
+
+        Args:
+            replaces: Whether to overwrite a file of the same name that has appeared in the directory since.
+        """
         aside = listings.Directory(self._aside)
         aside.scan()
         for name, entry in aside.entries.items():
@@ -90,7 +112,11 @@ class Arranger:
                 (self._aside / name).rename(path)
 
     def discard_aside(self) -> None:
-        """Rename it first, because a part that stayed would pass for an interrupted restart."""
+        """Delete the files that are still aside, which finishes the restart.
+
+        Their directory is renamed first. If the process died halfway through deleting it in place, the next
+        one would mistake the remainder for an interrupted restart.
+        """
         discarded = self._aside.with_name(f"{self._aside.name}-discarded")
         processes.remove_tree(discarded)
         if self.is_restarting:
@@ -116,7 +142,7 @@ class Arranger:
             path.chmod(stat.S_IMODE(entry.mode))
         else:
             return False
-        # A handle that reads would go on with the file that this has replaced.
+        # If the script has the file open for reading, it still sees the replaced version.
         return not self._directory.handles.get(name, listings.Handles()).can_read
 
     def _put_back_log(self, name: str) -> None:
@@ -126,7 +152,7 @@ class Arranger:
     def _write_back(self, name: str, source: pathlib.Path, *, may_move: bool) -> None:
         path = self._directory.path / name
         if descriptors := self._directory.handles.get(name, listings.Handles()).write_only:
-            shutil.copy2(source, path)  # in place, so that the handles stay valid
+            shutil.copy2(source, path)  # in place, so that the script's open descriptors stay valid
             for descriptor in descriptors:
                 os.lseek(descriptor, 0, os.SEEK_END)
             return
@@ -144,12 +170,12 @@ class Arranger:
         return False
 
     def _is_below_file(self, name: str) -> bool:
-        """Whether a file or a link was moved aside where this name has a directory."""
+        """Whether a parent of this name is aside as a file or a link, such as `out` for `out/a`."""
         parents = (self._aside / parent for parent in pathlib.PurePath(name).parents)
         return any(parent.is_symlink() or parent.is_file() for parent in parents)
 
     def _clear(self, path: pathlib.Path) -> None:
-        """Make room for a new entry."""
+        """Remove whatever is at this path, and create its parent directories."""
         _remove(path)
         path.parent.mkdir(parents=True, exist_ok=True)
 

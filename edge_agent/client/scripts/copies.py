@@ -18,17 +18,20 @@ from federation.runtime import processes
 from federation.system import durable
 
 COPIED_BYTES: Final = 64 * 2**20
-"""The limit for the files that loading has left, and again for those that messages have changed."""
+"""The limit for the copies of the files after the load, and separately for those of changed files."""
 
 _BLOCK_BYTES: Final = 4096
-"""What the smallest file takes on a disk. Counting it also limits the number of copies."""
+"""The disk space of the smallest file. Counting at least this much also limits the number of copies."""
 
 
 def order_loaded(listing: listings.Listing, changed: Collection[str]) -> list[str]:
-    """Return the files of a load, beginning with those that a message will most probably change.
+    """Return the files that a load has left, beginning with those that most need a copy.
 
-    A state is a single file, whereas data come as many files of one kind. So each file weighs as much as all
-    files with its suffix in its top folder would weigh if they had its size.
+    Not all of them may fit into COPIED_BYTES, and only those that a message will change need a copy. Files
+    that messages have already changed come first. For the others, the guess is that state is a single file,
+    whereas data consists of many similar files. Each file is therefore ranked by its size times the number of
+    files with its suffix in its top-level folder. For example, a `model.pt` of 5 MB comes before each of
+    10,000 images of 20 kB in `data/`.
     """
     kinds = {name: _find_kind(name) for name, entry in listing.items() if entry.is_file}
     counts = collections.Counter(kinds.values())
@@ -40,7 +43,12 @@ def order_loaded(listing: listings.Listing, changed: Collection[str]) -> list[st
 
 
 def order_changed(listing: listings.Listing, rewritten: Collection[str]) -> list[str]:
-    """Return the changed files: those that are written again and again by size, and then the newest ones."""
+    """Return the files that messages have changed, beginning with those that most need a copy.
+
+    Files that are overwritten in place, such as `latest.pt`, come first, from small to large, because an
+    interrupted message would destroy their only version. The others, such as `round-7.pt`, follow from new to
+    old.
+    """
 
     def rank(name: str) -> tuple[bool, int, str]:
         entry = listing[name]
@@ -54,7 +62,7 @@ def _find_kind(name: str) -> tuple[str, str]:
 
 
 class Copies:
-    """All methods may raise OSError."""
+    """The directory with the copies. All methods may raise OSError."""
 
     def __init__(self, directory: pathlib.Path) -> None:
         self.directory = directory
@@ -64,7 +72,7 @@ class Copies:
     def add(
         self, source: listings.Directory, listing: listings.Listing, order: Sequence[str]
     ) -> listings.Listing:
-        """Copy the files in this order as far as they fit, and return the listing with their digests."""
+        """Copy the files in `order` that fit into COPIED_BYTES, and return the listing with their digests."""
         with_digests, written, remaining_bytes = dict(listing), [], COPIED_BYTES
         for name in order:
             digest, size_bytes = "", max(listing[name].size_bytes, _BLOCK_BYTES)

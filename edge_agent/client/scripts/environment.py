@@ -1,7 +1,8 @@
-"""Keeps the environment variables that a script's messages have changed.
+"""Keeps the environment variables that a script has changed while it handled messages.
 
-A script may restore them from its own file while it loads, and that file is rewound. Other variables are left
-as they are, because a new pod has its own addresses and GPUs.
+A script cannot be relied on to restore them. Even if it reads them from its own file during the load, `files`
+has rewound that file to its state before the first message. All other variables are left alone, because a new
+pod has its own addresses and GPUs.
 """
 
 from __future__ import annotations
@@ -18,25 +19,28 @@ RECORD: Final = "hanse.dev/script-environment"
 _CHANGES, _DATA_REVISION = "changes", "data-revision"
 
 _Changes = dict[str, str | None]
-"""None stands for a variable that is not set."""
+"""Values by variable name, with None for a variable that is not set."""
 
 
 class ScriptEnvironment:
-    """Call `begin` and `save` around each message."""
+    """Records the changes in `context.state`. Call `begin` before each message and `save` after it."""
 
     def __init__(self, data_revision: int) -> None:
         self._data_revision = data_revision
         self._changes: _Changes = {}
         self._originals: _Changes = {}
-        """The values of the changed variables after loading."""
+        """The value that each changed variable had after the load."""
         self._before: dict[str, str] = {}
         self.lost: list[str] = []
 
     def begin(self, state: RecordDict) -> None:
-        """Set the variables of this state, which a restart or another attempt at a message may lack."""
+        """Make the environment match this state.
+
+        They differ after a restart, and when a failed message is retried from the state before it.
+        """
         record: Any = state.pop(RECORD, {})
         changes: _Changes = json.loads(record.get(_CHANGES, "{}"))
-        if changes and record[_DATA_REVISION] != self._data_revision:  # a value may come from the rows
+        if changes and record[_DATA_REVISION] != self._data_revision:  # it may hold withdrawn data
             changes, self.lost = {}, [losses.describe_reload("the script's environment")]
         if changes != self._changes:
             for name, value in (self._originals | changes).items():

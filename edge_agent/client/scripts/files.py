@@ -1,18 +1,28 @@
 """Treats the files in a script's directory as state, as `variables` does with its variables.
 
-1. After loading, the directory is listed, and its files are copied up to a limit.
-2. After each message, the changed files are copied too, and their list goes into `context.state`, so that it
-   is committed with the reply.
-3. A restart moves the changed files aside, restores those that loading had left, loads, and puts back the
-   committed files. Putting back alone would let a script count its rounds twice if it reads its own counter
-   while loading. This discards the writes of an interrupted message, and of the code after `start_client`.
+1. After the load, the directory is listed, and its files are copied up to a limit.
+2. After each message, the changed files are copied too. Their list goes into `context.state`, so that it is
+   committed together with the reply.
+3. A restart moves the changed files aside, restores the files to how the previous load left them (it
+   *rewinds* them), runs the load, and puts the committed files back. This discards the writes of an
+   interrupted message, and those of the code after `start_client`.
 
-If something cannot be restored, the client keeps running. A restart after a crash then touches no file and
-reports the loss, because the script's own checkpoints are its best chance. A load that leaves other files
-than the one before it, for example by appending to a table, is a loss too.
+Rewinding is needed because a load may read what messages have written. Suppose that a script sets `offset`
+from `rounds.txt` while it loads, and that each message increments `self.count` and writes `offset +
+self.count` to that file. If it loaded on the file of round 5, and `variables` then restored `self.count` to
+5, it would continue with round 11.
 
-The listing is among the saved state's files, where older versions delete it, so that their work is never
-taken for an interrupted message. A token ties the list in `context.state` to it.
+An *obstacle* is something that a restart could not restore, such as an open database. The client keeps
+running when it meets one. If it crashes later, the restart touches no file and reports the loss, because the
+script's own checkpoints are then its best chance. It is also a loss if a load leaves different files than the
+previous load did, for example by appending to a table.
+
+Loads that were rewound to each other form a *series*, which has a random token. The token is stored both with
+the load's listing and with the list of changes in `context.state`; see `_find_record`.
+
+The listing is stored among the files of the saved state, where a client of an older version deletes it. After
+a rollback and another upgrade, the files that the older client has written are therefore not mistaken for
+those of an interrupted message.
 """
 
 from __future__ import annotations
@@ -38,19 +48,19 @@ log = logs.get_logger(__name__)
 RECORD: Final = "hanse.dev/script-files"
 
 MOST_CHANGED_FILES: Final = 50_000
-"""Their list is saved with each reply."""
+"""More changed files are an obstacle, because their list is saved with each reply."""
 
 _TOKEN, _CHANGES, _OBSTACLE = "token", "changes", "obstacle"
 
 
 @dataclasses.dataclass
 class _Load:
-    """What the latest load has left.
+    """The directory as the latest load has left it.
 
     Attributes:
-        token: The same for all loads that continue each other.
-        first_names: The names that the first of these loads has left.
-        lost: What one of their restarts could not restore.
+        token: Identifies the series of loads that this one belongs to.
+        first_names: The names in the directory after the first load of the series.
+        lost: Descriptions of what the restarts of the series could not restore.
     """
 
     token: str
@@ -70,39 +80,42 @@ class ScriptFiles:
         self._own = directory.with_name(app_copy.SCRIPT_DIRECTORY)
         self._copies = copies.Copies(self._own / "copies")
         self._arranger = arranging.Arranger(self._directory, self._copies, self._own / "aside")
-        # These marks are disposable, because a message that is rolled back once more loses nothing.
+        # These marker files are not synced. If one is lost, a message is merely rolled back once more.
         self._in_message, self._rolled_back = self._own / "in-message", self._own / "rolled-back"
         self._load = _Load(secrets.token_hex(8), data_revision, {}, [], [])
         self._changes: Listing = {}
-        """All that messages have changed."""
+        """The latest version of each entry that messages have changed since the load."""
         self._earlier_changes: Listing = {}
-        """Those of the previous saved state, which counts until the current message is committed."""
+        """The changes in the previous saved state, which a restart uses until the next one is committed."""
         self._at_risk: Listing = {}
         self._rewritten: set[str] = set()
-        """The files that a message has changed when they existed already."""
+        """The files that a message has overwritten, as opposed to created."""
         self._has_undone = self._is_abandoned = self._has_other_data = False
         self.is_rewound = False
-        """Whether the script loads on the files of its last load."""
+        """Whether the directory was restored to how the previous load left it."""
         self.has_repeated_load = False
-        """Whether this load has also left the files that the last one had left."""
+        """Whether the load after rewinding has left the same files as the previous load."""
         self.has_restored = False
-        """Whether this start has met files that messages have changed."""
+        """Whether messages had changed any files before this process started."""
         self.obstacle = ""
-        """What a restart could not restore."""
+        """Describes what would prevent a future restart from restoring the files; empty if nothing does."""
 
     @property
     def lost(self) -> list[str]:
-        """What a restart has not restored."""
+        """Descriptions of what restarts have failed to restore."""
         return self._load.lost
 
     # -- at the start ----------------------------------------------------------------------------
 
     def rewind(self, state: RecordDict, *, is_unused: bool, must_have_listing: bool) -> None:
-        """Prepare the directory for a restart. Raises: OSError if that can be neither done nor undone.
+        """Prepare the directory for the load, by rewinding it if that is possible.
 
         Args:
-            is_unused: No message has reached the script, so nothing can be lost.
-            must_have_listing: This version has answered messages here, so a missing listing is a loss.
+            is_unused: No message has reached the script yet, so nothing can be lost.
+            must_have_listing: A client that writes listings has handled messages here, so a missing listing
+                is a loss.
+
+        Raises: OSError if rewinding has failed and cannot be undone.
         """
         earlier = self._read_load()
         try:
@@ -125,13 +138,13 @@ class ScriptFiles:
         if _OBSTACLE in record:
             if record[_OBSTACLE] or self._directory.list_differences(earlier.listing):
                 self.lost.append(record[_OBSTACLE] or "the script's files")
-        elif earlier.data_revision != self._load.data_revision:  # the copies may have withdrawn rows
+        elif earlier.data_revision != self._load.data_revision:  # the copies may hold withdrawn rows
             self._at_risk, self._has_other_data = changes, True
         elif obstacle := self._rewind(earlier, changes):
             self.lost.append(obstacle)
 
     def _rewind(self, earlier: _Load, changes: Listing) -> str:
-        """Return the obstacle, if there is one. Nothing has been touched then."""
+        """Rewind the directory. If that is not possible, touch nothing, and return the obstacle."""
         directory, arranger = self._directory, self._arranger
         differing = directory.list_differences(earlier.listing)
         for name, entry in changes.items():
@@ -144,7 +157,9 @@ class ScriptFiles:
                 return _describe_file(min(uncopied))
             differing = [name for name in differing if name not in uncopied]
         if self._in_message.exists() and directory.list_differences(earlier.listing | changes):
-            if self._rolled_back.exists():  # a script may need its own traces to get past a crash
+            # A script may note its crash in a file to avoid it next time, as by halving its batch size.
+            # Rolling that file back each time would make it crash forever.
+            if self._rolled_back.exists():
                 return "the files of a message that was interrupted twice"
             self._in_message.rename(self._rolled_back)
         self._in_message.unlink(missing_ok=True)
@@ -160,7 +175,11 @@ class ScriptFiles:
         return ""
 
     def _adopt(self, must_have_listing: bool) -> None:
-        """Without a listing, note the files that a client of an older version may have changed."""
+        """Take over a directory that has no listing, such as one that a client of an older version has used.
+
+        It cannot be rewound, so note which files may be the work of messages. `_check_files_at_risk` later
+        reports those that the load has overwritten.
+        """
         if must_have_listing:
             self.lost.append("the script's files")
         loaded: dict[str, list[int]] = {}
@@ -174,7 +193,10 @@ class ScriptFiles:
         }
 
     def _leave_as_found(self, *, returns_aside: bool) -> None:
-        """Begin a new series of loads. The listing goes last, so that the next start can finish this."""
+        """Give up rewinding, and begin a new series of loads on the files as they are.
+
+        The listing is deleted last, so that the next process can finish these steps if this one dies.
+        """
         if returns_aside:
             self._arranger.return_aside(replaces=True)
         if self._arranger.is_restarting:
@@ -185,9 +207,9 @@ class ScriptFiles:
             file.unlink(missing_ok=True)
 
     def resume(self, sync_directory: Callable[[], object]) -> None:
-        """Note what the load has left, and put back what messages have changed.
+        """Record what the load has left, and put back the files that messages have changed.
 
-        Raises: OSError if a file cannot be put back now. The next start tries again.
+        Raises: OSError if a file cannot be put back now. The next process tries again.
         """
         directory, load = self._directory, self._load
         try:
@@ -216,7 +238,7 @@ class ScriptFiles:
             self.lost.append(loss)
 
     def _check_files_at_risk(self) -> None:
-        """A load on files that were not rewound may have overwritten the work of messages."""
+        """Report the work of messages that a load has overwritten in a directory that was not rewound."""
         files = {name: entry for name, entry in self._at_risk.items() if entry.is_file}
         self.has_restored |= bool(files)
         for name, entry in files.items():
@@ -229,15 +251,19 @@ class ScriptFiles:
     # -- around a message ------------------------------------------------------------------------
 
     def begin(self, state: RecordDict) -> None:
-        """Give the directory the files of this state, which is an earlier one for another attempt."""
+        """Make the directory match this state before a message.
+
+        They differ only when a failed message is retried from the state before it. The writes of the failed
+        attempt are then undone.
+        """
         if self._is_abandoned:
-            self._copies.remove()  # a saved state says by now that no restart needs them
+            self._copies.remove()  # the obstacle is saved by now, so no restart will use them
             return
         self._earlier_changes = self._changes
         self._changes = listings.parse(_find_record(state, self._load.token).get(_CHANGES, "{}"))
         is_undone = self._changes != self._earlier_changes
         try:
-            if is_undone and self._has_undone:  # a script may need its own traces to get past an error
+            if is_undone and self._has_undone:  # as for a message that was interrupted twice
                 self.lost.append("the files of a message that has failed twice")
             elif is_undone:
                 self._undo()
@@ -307,7 +333,8 @@ class ScriptFiles:
         for name in sorted(changes.keys() & loaded.keys()):
             if not self._has_copy(loaded[name]) and not self._directory.has(name, loaded[name]):
                 return f"the large file {name}"
-        # Such a name has a date in it, for example, so what earlier messages have written is elsewhere.
+        # If each load creates a new name, such as `runs/0915/model.pt`, the script now works on a fresh file,
+        # and what earlier messages have written is still under the old name.
         new_names = (just_changed & loaded.keys()).difference(self._load.first_names)
         if dated := sorted(name for name in new_names if changes[name] != OPEN_LOG):
             obstacle = f"{dated[0]} (a name that differs between starts)"
@@ -336,13 +363,20 @@ class ScriptFiles:
 
 
 def _find_record(state: RecordDict, token: str) -> dict[str, Any]:
-    """A record with another token is older than the first load of this series, which includes its files."""
+    """Return the changes that `state` records for the series with this token; empty if there are none.
+
+    A record with a different token belongs to an earlier series and must be ignored. For example, round 3
+    writes `model.pt`, the client crashes, and the restart cannot rewind. That load begins a new series, whose
+    listing already includes `model.pt` as the load has left it. If the client crashes again before its next
+    reply, the saved state still has the old record, which describes changes to a listing that no longer
+    exists.
+    """
     record: dict[str, Any] = dict(state.config_records.get(RECORD, {}))
     return record if record.get(_TOKEN) == token else {}
 
 
 def _list_folders(listing: Listing) -> Listing:
-    """All of them need their times again, because moving a file changes that of its directory."""
+    """Return the directories, whose times must be restored too, because moving a file changes them."""
     return {name: entry for name, entry in listing.items() if entry.is_directory}
 
 

@@ -1,8 +1,9 @@
 """Compares the variables of a script that are too large to save, such as its data.
 
-Such a variable is no obstacle to an idle stop as long as it never changes, and each start creates the
-same value. Comparing it reads all its bytes after each message, so only a client that stops when idle does
-that. The same digests show whether two starts have created a smaller variable alike.
+Such a variable does not prevent a client from stopping when idle, provided that it never changes and each
+load creates the same value. Checking that means hashing all its bytes after each message, so only a client
+that stops when idle does it. The same digests show whether two loads have given a smaller variable the same
+value.
 """
 
 from __future__ import annotations
@@ -21,14 +22,20 @@ _VALUES_AT_ONCE: Final = 256 * 1024
 
 
 class Digests(NamedTuple):
-    """Those of one value. That of its arrays is the same in every process, and the other one usually is."""
+    """The two digests of a value.
+
+    Attributes:
+        arrays: Covers the content of its arrays and tensors. Equal values give the same digest in any
+            process.
+        rest: Covers everything else. It may differ between processes, for example with the order of a set.
+    """
 
     arrays: bytes
     rest: bytes
 
 
 class _Digest:
-    """A file that only computes the digest of what is written, up to the limit for a variable."""
+    """A file for pickle that only hashes what is written. It refuses more than a variable's size limit."""
 
     def __init__(self) -> None:
         self.hasher, self.size_bytes = digests.start(), 0
@@ -42,7 +49,10 @@ class _Digest:
 
 
 class _Pickler(pickle.Pickler):
-    """Hashes arrays in pieces, because pickle would copy most of them whole. Nothing is ever unpickled."""
+    """Walks a value with pickle, only to hash it. Nothing is ever unpickled.
+
+    Arrays are hashed separately and in pieces, because pickle would copy most of them whole.
+    """
 
     def __init__(
         self, file: _Digest, is_saved: Callable[[object], bool], identify: Callable[[object], int]
@@ -71,11 +81,12 @@ class _Pickler(pickle.Pickler):
 def compute_digests(
     value: object, is_saved: Callable[[object], bool], *, across_processes: bool = False
 ) -> Digests | None:
-    """Return None for a value that cannot be compared.
+    """Return the digests of a value, or None if it cannot be pickled or is too large without its arrays.
 
     Args:
-        is_saved: Whether a part is compared elsewhere.
-        across_processes: Ignore which objects those parts are, because their ids differ in each process.
+        is_saved: Returns whether an object inside the value is tracked separately. Only the identity of such
+            an object is hashed, and not its content.
+        across_processes: Omit those identities too, because `id()` differs in each process.
     """
     file = _Digest()
     pickler = _Pickler(file, is_saved, (lambda _: 0) if across_processes else id)

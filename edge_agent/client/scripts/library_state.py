@@ -1,6 +1,7 @@
 """Reads and sets the numbers inside models and optimizers of torch and Keras, for `variables`.
 
-The objects come from the script's new start. They are filled in place, so an optimizer keeps its model.
+After a restart, the script's load creates these objects again, and the saved numbers are written into them in
+place. Replacing a model with a saved one would leave its optimizer updating the old model's tensors.
 """
 
 from __future__ import annotations
@@ -13,12 +14,18 @@ from federation.flower import outside_state
 
 
 def is_instance(value: object, module: str, name: str) -> bool:
-    """An app that has an object of a library has imported that library, so nothing is imported here."""
+    """Return whether a value is an instance of a library's class, without importing the library.
+
+    If the app has not imported the library, it cannot have such an object.
+    """
     return issubclass(type(value), getattr(sys.modules.get(module), name, ()))
 
 
 def find_numbers(value: Any) -> TorchNumbers | KerasNumbers | None:
-    """Return the access to an object's numbers; None for another kind, and for a large or unbuilt model."""
+    """Return an accessor for the numbers in a model or an optimizer.
+
+    Returns None for any other object, and for a model that is too large to save or has no weights yet.
+    """
     if is_instance(value, "keras", "Model") and value.built:
         return KerasNumbers(value) if 4 * value.count_params() <= outside_state.MAXIMUM_BYTES else None
     if is_instance(value, "torch.nn", "Module"):
@@ -34,7 +41,7 @@ def find_numbers(value: Any) -> TorchNumbers | KerasNumbers | None:
 
 
 class TorchNumbers:
-    """An optimizer's state, or else a module's tensors with their gradients, as `torch.save` writes them."""
+    """Exposes an optimizer's state, or a module's tensors and gradients, as the bytes of `torch.save`."""
 
     def __init__(self, tensors: list[Any], optimizer: Any) -> None:
         self._optimizer, self.tensors = optimizer, [] if optimizer else tensors
@@ -55,7 +62,7 @@ class TorchNumbers:
 
 
 class KerasNumbers:
-    """A model's variables, and those of its optimizer. `fit` resets the metrics, so they are left out."""
+    """Exposes the variables of a model and its optimizer, except for the metrics, which `fit` resets."""
 
     def __init__(self, model: Any) -> None:
         self._model, self.tensors = model, ()
@@ -71,7 +78,7 @@ class KerasNumbers:
 
     @numbers.setter
     def numbers(self, arrays: list[Any]) -> None:
-        if len(arrays) > len(self._list_variables()):  # the first `fit` has added the optimizer's
+        if len(arrays) > len(self._list_variables()):  # an optimizer has no variables before `fit`
             self._model.optimizer.build(self._model.trainable_variables)
         for variable, array in zip(self._list_variables(), arrays, strict=True):
             variable.assign(array)

@@ -40,10 +40,13 @@ class Entry(NamedTuple):
 
 REMOVED: Final = Entry(0)
 OPEN_LOG: Final = Entry(1)
-"""A file with a write-only handle. It is taken as it is found, because buffered lines arrive at the exit."""
+"""Stands for a file that the script has open only for writing, which is usually a log.
+
+Any content matches this entry, because buffered lines may reach the file as late as the process's exit.
+"""
 
 Listing = dict[str, Entry]
-"""By the name below the directory. In sorted order, each directory comes before its entries."""
+"""Entries by their path relative to the directory. When sorted, a directory precedes its entries."""
 
 
 def dump(listing: Listing) -> str:
@@ -51,7 +54,7 @@ def dump(listing: Listing) -> str:
 
 
 def parse(text: str) -> Listing:
-    """Raises: ValueError, TypeError."""
+    """Return the listing that `dump` has serialized. Raises: ValueError, TypeError."""
     return {name: Entry(*fields) for name, fields in json.loads(text).items()}
 
 
@@ -79,16 +82,16 @@ class Directory:
     def __init__(self, path: pathlib.Path) -> None:
         self.path = path
         self.entries: Listing = {}
-        """Without digests."""
+        """The listing, whose files have no digests. `read_digest` computes those on demand."""
         self.handles: dict[str, Handles] = {}
         self.hard_linked: set[str] = set()
-        """The files that have another name. Restoring one would separate it from that name."""
+        """The files with more than one hard link. Restoring such a file would break that link."""
         self._stamps: dict[str, Stamp] = {}
         self._digests: dict[str, str] = {}
         self._scanned_ns = 0
 
     def scan(self) -> None:
-        """Pipes, sockets and compiled code are no state, so they are omitted."""
+        """List the directory again. Pipes, sockets and `__pycache__` are not state, so they are omitted."""
         scanned_ns, statuses = time.time_ns(), _list_statuses(self.path)
         self.entries = {}
         for name, status in statuses.items():
@@ -114,7 +117,10 @@ class Directory:
         return self._digests[name]
 
     def has(self, name: str, expected: Entry) -> bool:
-        """Whether a name has this version. Permissions do not count, because the kubelet changes them."""
+        """Return whether the entry with this name is the expected version.
+
+        Permissions are ignored, because the kubelet changes them when it mounts a volume.
+        """
         present = self.entries.get(name, REMOVED)
         if expected == OPEN_LOG:
             return present.is_file or present == REMOVED
@@ -123,9 +129,9 @@ class Directory:
         return not expected.is_file or self._has_content(name, expected)
 
     def list_other_files(self, expected: Listing) -> list[str]:
-        """Return the files that are new or gone or have other bytes, whatever their times.
+        """Return the files that were added, removed or given different content, regardless of their times.
 
-        Open logs do not count. Of a file without a digest, only the size is compared.
+        Open logs are ignored. If an expected file has no digest, only its size is compared.
         """
         differing = []
         for name in self.entries.keys() | expected.keys():
@@ -151,7 +157,7 @@ class Directory:
         return sorted(name for name in names if not self.has(name, expected.get(name, REMOVED)))
 
     def _describe(self, name: str, status: os.stat_result) -> Entry:
-        if stat.S_ISLNK(status.st_mode):  # its time does not count, because links to the data are renewed
+        if stat.S_ISLNK(status.st_mode):  # its time is ignored, because links to the data are re-created
             return Entry(status.st_mode, content=os.readlink(self.path / name))  # noqa: PTH115
         return describe(status)
 
@@ -162,7 +168,7 @@ def describe(status: os.stat_result) -> Entry:
 
 
 def is_alike(present: Entry, expected: Entry) -> bool:
-    """Whether two versions are equal, as far as that shows without reading a file."""
+    """Whether two versions have the same type, size, time and link target. No file is read."""
     return (
         stat.S_IFMT(present.mode) == stat.S_IFMT(expected.mode)
         and (present.size_bytes, present.modified_ns) == (expected.size_bytes, expected.modified_ns)

@@ -1,4 +1,9 @@
-"""Tells the losses that an owner has caused on purpose from those that stop a training. Pure."""
+"""Decides whether state that a restart has not restored counts as lost work. Pure.
+
+Lost work can stop a training, because its model would differ from an undisturbed one. But when an owner
+changes the dataset, Hanse drops the script's state on purpose, because it may contain withdrawn rows. That is
+reported too, but does not count as lost work.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +13,7 @@ _OTHER_DATA = ", because the data have changed"
 
 
 def describe_reload(part: str) -> str:
+    """Describe a part of the state that was dropped on purpose, because the dataset has changed."""
     return f"{part}{_OTHER_DATA}"
 
 

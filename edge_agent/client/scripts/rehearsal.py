@@ -1,10 +1,13 @@
-"""Restarts a script before its first message, when nothing can be lost, to see whether it can stop.
+"""Restarts a script before its first message, to find out whether it can safely stop when idle.
 
-The client exits with `config.REHEARSED`, and its agent starts it again as it does after an idle stop. If that
-second load fails, or creates other files or large variables, the client will never stop when idle.
+At that point nothing can be lost yet. The client exits with `config.REHEARSED`, and its agent restarts it as
+it would after an idle stop. If that second load fails, or creates different files or large variables than the
+first, the client will never stop when idle.
 
-Either way it then begins again in a fresh directory, because a second load may differ from a first one, for
-example by skipping the draws of a cached split. A client that never stops thus gives the undisturbed model.
+In either case, the client then starts over in a fresh directory, because a second load may behave differently
+from a first one. For example, a script that finds its cached train/test split skips the random draws for it,
+and so initializes its model differently. Starting over ensures that the rehearsal itself does not change the
+model.
 """
 
 from __future__ import annotations
@@ -25,7 +28,10 @@ log = logs.get_logger(__name__)
 OBSTACLE: Final = "its first start (a second one fails or creates other data)"
 
 _MOST_ATTEMPTS: Final = 2
-"""A second load that kills its process gives no verdict, but neither does an eviction."""
+"""How often the second load is tried if the process dies during it.
+
+One death is not enough to fail the rehearsal, because it may have been an eviction.
+"""
 
 
 class Restart(Exception):
@@ -33,12 +39,13 @@ class Restart(Exception):
 
 
 class _Progress(pydantic.BaseModel):
-    """How far a rehearsal has got.
+    """The state of a rehearsal, which is stored in a file between its processes.
 
     Attributes:
-        large, small: The digests of the variables' arrays after the first load.
-        attempts: How many second loads have begun.
-        unrepeatable: The small variables to which the second load gave other arrays.
+        large, small: For each large and each small variable, the digest of its arrays after the first load.
+        attempts: How often the second load has begun.
+        unrepeatable: The small variables whose arrays differed after the second load.
+        has_passed: None until the rehearsal has ended.
     """
 
     large: dict[str, str] | None = None
@@ -49,10 +56,11 @@ class _Progress(pydantic.BaseModel):
 
 
 class Rehearsal:
-    """Call `before_load`, and then one of the other methods.
+    """Call `before_load`, load the script, and then call `on_loaded` or `on_failed_load`.
 
     Args:
-        is_wanted: Whether the client stops when idle, and its agent knows the exit status.
+        is_wanted: Whether the client is meant to stop when idle, and its agent understands
+            `config.REHEARSED`.
     """
 
     def __init__(self, state_directory: pathlib.Path, copy: app_copy.AppCopy, *, is_wanted: bool) -> None:
@@ -75,17 +83,23 @@ class Rehearsal:
             return
         if self._is_second_load:
             self._progress.attempts += 1
-        if not self._write() or self._progress.attempts > _MOST_ATTEMPTS:  # a full disk only prevents stops
+        # If the disk is full, the client can still train. It merely never stops when idle.
+        if not self._write() or self._progress.attempts > _MOST_ATTEMPTS:
             self._end(has_passed=False)
 
     def on_failed_load(self) -> None:
-        """Raises: Restart if the first load has succeeded."""
+        """Fail the rehearsal if this was its second load. Raises: Restart in that case."""
         if self._is_second_load:
             self._end(has_passed=False)
             raise Restart
 
     def on_loaded(self, loaded: variables.ScriptState, *, has_same_files: bool) -> None:
-        """Call it if `is_due`, after the script has ended. Raises: Restart."""
+        """Record the first load, or compare the second one with it.
+
+        Call it only if `is_due`, and after the script has ended.
+
+        Raises: Restart, always.
+        """
         progress = self._progress
         large, small = loaded.list_array_digests(of_large=True), loaded.list_array_digests(of_large=False)
         if self._is_second_load:

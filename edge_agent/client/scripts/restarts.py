@@ -1,4 +1,4 @@
-"""Keeps a loaded script's state around each message, and reports what a restart has done to it."""
+"""Saves and restores a script's state around each message, and reports what a restart has not restored."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ log = logs.get_logger(__name__)
 def keep_state(
     app: shutdown.App, loaded: startup.LoadedApp, exchange: link.ExchangeLink, data_revision: int
 ) -> shutdown.App:
-    """Return the app with its variables, files and environment in `context.state`."""
+    """Wrap the app so that its variables, files and environment are kept in `context.state`."""
     script_variables, script_files = loaded.script_variables, loaded.script_files
     assert script_variables is not None
     assert script_files is not None
@@ -28,7 +28,7 @@ def keep_state(
     logged: set[str] = set()
 
     def report() -> None:
-        """Call it for each message, because a restarted aggregator has forgotten the last report."""
+        """Tell the aggregator after each message, because a restarted one has forgotten earlier reports."""
         lost = {*script_files.lost, *script_environment.lost}
         if names := ", ".join(sorted(lost - logged)):
             log.warning("not restored after the restart", reason=LogReason.NOT_RESTORED, name=names)

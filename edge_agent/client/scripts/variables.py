@@ -1,20 +1,21 @@
 """Keeps what a Flower script stores in `self` and in its variables, so that a restarted client has it.
 
-A script has no `context.state`. So after each message, the variables that differ from the script's start are
-written there, by the rules of `object_state`. A restarted client runs the script's start again, and then
-sets those variables. Variables that never change, such as the data, are not written.
+A script has no `context.state`, so after each message Hanse writes the variables that have changed since the
+load there, following the rules of `object_state`. A restarted client runs the load again, and then sets those
+variables. Variables that never change, such as the data, are not written.
 
-Any variable can hold rows, for example after a shuffle. So none is restored once the owner's data have
-changed, and the client reports that.
+Any variable can contain rows of the dataset, for example after a shuffle. Once the owner has changed the
+dataset, no variable is therefore restored, and the client reports that.
 
-A start may also create a variable differently, for example from the clock or from unseeded random numbers.
-Arrays that a rehearsal has found to differ are saved like changed ones, and other such arrays are reported as
-lost. Any other value may belong to its pod, such as a temporary path, so it is kept, and only named.
+Each load may also give a variable a different value, for example from the clock or from unseeded random
+numbers. If a rehearsal has found that a variable's arrays differ between loads, it is saved as if it had
+changed. If that shows only at a later restart, the variable is reported as lost. A differing value without
+arrays may be specific to its pod, such as a temporary path, so it keeps its new value and is only logged.
 
 A *holder* is an object whose attributes count as variables: the client, a module or class of the app, an
-instance of such a class, an estimator of scikit-learn, a module or scheduler of torch, a function of the app,
-or the cell of a closure. The numbers inside a model or an optimizer are one further variable, which
-`library_state` supplies.
+instance of such a class, a scikit-learn estimator, a torch module or scheduler, a function of the app, or the
+cell of a closure. Variables are named by their path, such as `self.model.training`. The numbers inside a
+model or an optimizer count as one more variable, which `library_state` supplies.
 """
 
 from __future__ import annotations
@@ -45,12 +46,16 @@ _OPEN_MODULES: Final = ("sklearn.", "torch.optim.lr_scheduler")  # their objects
 
 
 class ScriptState:
-    """Create it when the script has handed over its client, and use it on the thread that runs the app.
+    """The variables of a loaded script.
 
-    is_of_app: whether the module with this name is the app's own.
-    data_revision: of the data that the script has read at its start.
-    compares_large: without it, a variable that is too large to save counts as lost; see `large_values`.
-    unrepeatable: the variables whose arrays each start creates differently.
+    Create it when the script has called `start_client`, and use it on the thread that runs the app.
+
+    Args:
+        is_of_app: Returns whether the module with this name is part of the app.
+        data_revision: The revision of the dataset that the script has read during its load.
+        compares_large: Whether to check with `large_values` that variables too large to save stay unchanged.
+            Otherwise they count as lost.
+        unrepeatable: The variables whose arrays differ after each load.
     """
 
     def __init__(
@@ -98,10 +103,10 @@ class ScriptState:
         }
         self._unrepeatable = set(unrepeatable)
         self.differing: set[str] = set()
-        """The variables without arrays that this start has created differently from the first one."""
+        """The variables whose arrays are the same as after the first load, but whose other content is not."""
         self._reordered: set[str] = set()
         self._record: object = None
-        """What the last call has put into `context.state`."""
+        """The record that the last message has put into `context.state`, to recognize a different one."""
         self.has_lost_work = False
         self.is_incomplete = False
         """Whether a restart has reset something."""
@@ -118,10 +123,11 @@ class ScriptState:
         report_lost_state: Callable[[bool], None],
         report_unsaved: Callable[[list[str]], None] = lambda _: None,
     ) -> shutdown.App:
-        """Return the app with its variables in `context.state`.
+        """Wrap the app so that its variables are restored before each message and saved after it.
 
         Args:
-            report_lost_state: Called if a restart has reset something, with `losses.has_lost_work`.
+            report_lost_state: Called if a restart has reset a variable, with whether that counts as lost
+                work.
             report_unsaved: Called with the variables that the next restart would reset, if there are any.
         """
 
@@ -129,7 +135,7 @@ class ScriptState:
             record = context.state.get(RECORD)
             if record is not None and record is not self._record:  # after a restart, or a failed attempt
                 self._restore(record)
-            elif self._changed and record is None:  # the training has begun again, and this process has not
+            elif self._changed and record is None:  # the training has started over in the same process
                 self._report(sorted(self._changed))
             self._compare_with_earlier_start(context)
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
@@ -145,7 +151,7 @@ class ScriptState:
         return call
 
     def list_array_digests(self, *, of_large: bool) -> dict[str, str]:
-        """Return a digest of the arrays that this start has given each large variable, or each other one."""
+        """Return the digest of the arrays after this load, for each large or for each small variable."""
         variables = self._large if of_large else self._small
         return {name: digests.arrays.hex() for name, digests in variables.items()}
 
@@ -155,7 +161,7 @@ class ScriptState:
         return large_values.compute_digests(value, self._is_holder, across_processes=True)
 
     def _compare_with_earlier_start(self, context: Context) -> None:
-        """Report the variables that this start has created differently, unless they have been restored."""
+        """Report the variables that differ between this load and the first one, and were not restored."""
         earlier: Any = context.state.pop(saved_state.SCRIPT_DIGESTS, {})
         first = dict(earlier) if earlier.get(_DATA_REVISION) == self._data_revision else {}
         for name, at_start in list(self._large.items()):
@@ -209,7 +215,11 @@ class ScriptState:
                 self._add_holders(f"{name}.{attribute}", value)
 
     def _read_variables(self) -> dict[str, Any]:
-        """Omit what `with open(...) as file` has left behind, unless it has replaced another value."""
+        """Return the current value of each variable by its path.
+
+        A closed file, as `with open(...) as file` leaves behind, is not state. It is omitted unless the
+        variable had a different value after the load.
+        """
         return {
             f"{name}.{attribute}": value
             for name, holder in self._holders.items()
@@ -242,7 +252,7 @@ class ScriptState:
         if snapshot is None:
             self._lost |= {name for name, value in changed.items() if self._write({name: value}) is None}
             snapshot = self._write({name: value for name, value in changed.items() if name not in self._lost})
-        if snapshot is None:  # two variables share their memory
+        if snapshot is None:  # each can be saved alone, but two of them share memory
             self._lost |= changed.keys()
         self._changed -= self._lost
         self._reordered = {f"{path} (its order)" for path in snapshot.reordered} if snapshot else set()
@@ -255,7 +265,7 @@ class ScriptState:
             )
 
     def _write(self, variables: dict[str, Any]) -> object_state.Written | None:
-        """Return None unless a restart would give exactly these values."""
+        """Serialize these variables. Return None unless a restart would restore exactly these values."""
         try:
             snapshot = object_state.write(variables, self._origins)
         except object_state.Unsafe:
@@ -284,7 +294,7 @@ class ScriptState:
                     setattr(self._holders[holder_name], attribute, variables[name])
                 elif name in self._at_start:
                     delattr(self._holders[holder_name], attribute)
-            except Exception:  # this start has made other objects, and a library may raise anything
+            except Exception:  # this load may have created different objects, whose setters raise anything
                 self._report([name])
             else:
                 self._changed.add(name)
@@ -303,7 +313,8 @@ def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
     if type(holder) in (library_state.TorchNumbers, library_state.KerasNumbers):
         try:
             yield "numbers", holder.numbers
-        except Exception:  # a library may raise anything; a lock cannot be saved, so this counts as lost
+        except Exception:  # a library may raise anything
+            # A lock can never be saved, so yielding one marks the variable as lost.
             yield "numbers", threading.Lock()
         return
     for name, value in list(vars(holder).items()):
