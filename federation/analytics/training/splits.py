@@ -42,6 +42,8 @@ _FEW_PATTERNS: Final = 1000
 """If the columns allow fewer patterns, even a small table has equal rows by chance."""
 _MOST_COPIES, _LARGEST_SHARE_OF_COPIES = 20, 0.02
 """A usual row with more equals than both is a pattern of columns that repeat each other."""
+_LEAST_SHARE_OF_CONFLICTS: Final = 0.1
+"""Fewer rows with equal inputs and different labels may be mistakes among copies."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -135,8 +137,7 @@ def _are_equal_by_nature(table: reading.Table, names: Sequence[str], content: Ha
     usual_equals = _find_chance_of_equals(content) * len(table)
     if usual_equals > max(_MOST_COPIES, _LARGEST_SHARE_OF_COPIES * len(table)):
         return True
-    # A copy repeats the label too, whereas different cases with equal inputs often differ in it.
-    if usual_equals and np.mean(_count_equals(_hash_rows(table, names[1:])) > _count_equals(content)) > 0.5:
+    if usual_equals and _have_other_labels(_hash_rows(table, names[1:]), content):
         return True
     chance = 1.0
     for name in names:
@@ -144,6 +145,13 @@ def _are_equal_by_nature(table: reading.Table, names: Sequence[str], content: Ha
         if chance * max(_FEW_PATTERNS, len(table)) < 1:
             return False
     return True
+
+
+def _have_other_labels(inputs: Hashes, content: Hashes) -> bool:
+    """Whether rows with equal inputs often differ in their label, which copies never do."""
+    equals = _count_equals(content)
+    share_with_other_label = np.mean(_count_equals(inputs) > equals)
+    return bool(share_with_other_label > max(_LEAST_SHARE_OF_CONFLICTS, np.mean(equals > 1) / 2))
 
 
 def _count_equals(values: Hashes) -> cells.Indices:

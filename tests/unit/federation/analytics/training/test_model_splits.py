@@ -96,10 +96,13 @@ def test_rows_that_are_equal_by_nature_keep_their_split(tmp_path: Path, rows: in
     assert divide(tmp_path, 3) == divide(tmp_path, 3, schema=COLUMNS)
 
 
-def test_a_large_survey_whose_equal_inputs_have_different_labels_keeps_its_split(tmp_path: Path) -> None:
+@pytest.mark.parametrize("patterns", [300, 15000])
+def test_a_large_survey_whose_equal_inputs_have_different_labels_keeps_its_split(
+    tmp_path: Path, patterns: int
+) -> None:
     """Its three columns repeat each other, as a country, its code and the year of its survey do."""
     generator = np.random.default_rng(0)
-    groups, answers = generator.integers(300, size=9000), generator.integers(3, size=9000)
+    groups, answers = generator.integers(patterns, size=9000), generator.integers(3, size=9000)
     write(tmp_path, "x,code,year,y", zip(groups, groups * 7, groups % 20, answers, strict=True))
     columns = COLUMNS.model_copy(update={"numbers": dict.fromkeys(("x", "code", "year"), (0, 1))})
     schema = columns.with_split(validation.read_settings({}, {}))
