@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import collections
 import dataclasses
+import functools
 import numbers
 import re
 from collections.abc import Collection, Mapping, Sequence
@@ -136,15 +137,16 @@ def main(names: Collection[str], deciding: str = "") -> str:
 
     Runs are ranked by this metric. So one with a known direction, such as `rmse`, comes before `epochs`.
     """
+    return min(names, key=lambda name: (name != deciding, _rank_name(name)), default="")
 
-    def rank(name: str) -> tuple[bool, bool, bool, list[bool], int, str]:
-        terms = metric_directions.terms_in(name)
-        lacks_term = [synonyms.isdisjoint(terms) for synonyms in _MAIN_TERMS]
-        is_of_class = bool(_OF_CLASS.search(name.lower()) or is_detail(name))
-        is_unknown = not metric_directions.of(name).is_known
-        return name != deciding, is_of_class, is_unknown, lacks_term, len(_WORD.findall(name)), name
 
-    return min(names, key=rank, default="")
+@functools.lru_cache(maxsize=8192)  # a list ranks the same names for each run
+def _rank_name(name: str) -> tuple[bool, bool, tuple[bool, ...], int, str]:
+    terms = metric_directions.terms_in(name)
+    lacks_term = tuple(synonyms.isdisjoint(terms) for synonyms in _MAIN_TERMS)
+    is_of_class = bool(_OF_CLASS.search(name.lower()) or is_detail(name))
+    is_unknown = not metric_directions.of(name).is_known
+    return is_of_class, is_unknown, lacks_term, len(_WORD.findall(name)), name
 
 
 def phase_rank(phase: str) -> int:

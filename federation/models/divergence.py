@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import functools
 import math
+import operator
 from collections.abc import Sequence
 from typing import Final
 
@@ -41,17 +42,25 @@ def find(
     has_known_cause: a warning follows, and the learning rate is not to blame.
     has_first_model: the training has started from spec.model.from.
     """
-    series: dict[tuple[int, str], list[tuple[int, float]]] = {}
-    for entry in sorted(entries, key=lambda entry: entry["round"]):
-        for name in filter(_is_loss, entry["values"]):
-            value = entry["values"][name]
-            points = series.setdefault((app_metrics.phase_rank(entry["phase"]), name), [])
-            points.append((entry["round"], math.nan if value is None else float(value)))
-    for rank, name in sorted(series):
-        if rank == min(series)[0] and (course := _course(series[rank, name], has_first_model)):
+    by_phase: dict[int, list[training_status.Entry]] = {}
+    for entry in entries:
+        by_phase.setdefault(app_metrics.phase_rank(entry["phase"]), []).append(entry)
+    # Only the most telling phase that has a loss counts.
+    series = next(filter(None, (_list_losses(by_phase[rank]) for rank in sorted(by_phase))), {})
+    for name in sorted(series):
+        if course := _course(series[name], has_first_model):
             reason = NoticeReason.ARRAYS_DIVERGED if has_known_cause else NoticeReason.LOSS_DIVERGED
             return EndingNotice(reason=reason, details=f"{name} {course}")
     return None
+
+
+def _list_losses(entries: Sequence[training_status.Entry]) -> dict[str, list[tuple[int, float]]]:
+    series: dict[str, list[tuple[int, float]]] = {}
+    for entry in sorted(entries, key=operator.itemgetter("round")):
+        for name in filter(_is_loss, entry["values"]):
+            value = entry["values"][name]
+            series.setdefault(name, []).append((entry["round"], math.nan if value is None else float(value)))
+    return series
 
 
 def read(ending: Ending) -> EndingNotice | None:

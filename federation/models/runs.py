@@ -103,7 +103,7 @@ class Record:
             not self.diverged or bool(self.training.deciding_metric)
         )
 
-    @property
+    @functools.cached_property
     def message(self) -> str:
         """One line that says what the run does, or how it ended."""
         if self.state == self.training.phase:
@@ -182,7 +182,7 @@ class Record:
         """Return the fields of `-o json`."""
         return {
             "run": self.run,
-            **dataclasses.asdict(self.notes),
+            **vars(self.notes),
             "training": self.training.full_name,
             "state": self.state,
             "message": self.message,

@@ -34,7 +34,9 @@ _REPEAT_THE_FAILURE = (
 def adapt_status(status: Status) -> Status:
     """Return a training's status with the steps of a simulation. A second call changes nothing."""
     conditions = tuple(
-        entry.model_copy(update={"message": _describe_condition(entry, status)})
+        entry
+        if (message := _describe_condition(entry, status)) == entry.message
+        else entry.model_copy(update={"message": message})
         for entry in status.conditions
     )
     clusters = tuple(

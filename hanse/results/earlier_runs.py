@@ -84,15 +84,15 @@ def about_skipped(reasons: Sequence[str]) -> str:
 def why_unreadable(directory: Path) -> str:
     """Return what of a run the user may not read, and whose it is; empty if nothing is in the way."""
     for name in ("", *_STATE_FILES, stored_models.CARD, outcomes.LOGS):
-        path = directory / name
-        try:
-            os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
+        try:  # a list checks thousands of files, and building a Path takes longer than opening one
+            os.close(os.open(f"{directory}/{name}" if name else directory, os.O_RDONLY | os.O_NONBLOCK))
         except PermissionError:
+            path = directory / name
             return f"{shown(path)} belongs to {_owner(path)}, who has to allow you to read it"
         except (FileNotFoundError, NotADirectoryError):
             continue
         except OSError as error:
-            return f"{shown(path)}: {error.strerror}"
+            return f"{shown(directory / name)}: {error.strerror}"
     return ""
 
 

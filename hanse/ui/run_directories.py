@@ -27,6 +27,9 @@ POLL_SECONDS: Final = 0.2
 POLLS_PER_SCAN: Final = 5
 """Finished simulations and the list of directories are checked at each fifth poll."""
 
+DIRECTORIES_PER_POLL: Final = 50
+"""With many runs, scans become rarer so that they average this many. A new or removed run starts one."""
+
 INSPECTED_PER_SCAN: Final = 10
 """Hanse replaces the files of a finished run, which changes its directory, so a scan checks only directories.
 To notice an editor or `chmod` too, it also checks the files of this many runs in turn.
@@ -54,6 +57,8 @@ class Runs:
         """The runs that each poll checks: those that have not ended, or that a page has opened."""
         self._polls = 0
         self._turn = 0
+        self._scanned_parent: _Stat | None = None
+        self._next_scan = 0
         self.changes = 0
 
     async def follow(self) -> None:
@@ -62,13 +67,23 @@ class Runs:
             await asyncio.sleep(POLL_SECONDS)
 
     async def poll(self) -> None:
-        is_scan = self._polls % POLLS_PER_SCAN == 0
+        includes_finished = self._polls % POLLS_PER_SCAN == 0
         self._polls += 1
-        for run in self._scan() if is_scan else [run for run in self._active if not run.is_over]:
+        is_scan = includes_finished and self._is_scan_due()
+        active = [run for run in self._active if includes_finished or not run.is_over]
+        for run in self._scan() if is_scan else active:
             self.changes += await run.refresh()
             await asyncio.sleep(0)
         if is_scan:
             self._active = [run for run in self._runs.values() if not run.is_over or run.table is not None]
+
+    def _is_scan_due(self) -> bool:
+        parent = _stat(self._parent)
+        if parent == self._scanned_parent and self._polls < self._next_scan:
+            return False
+        self._scanned_parent = parent
+        self._next_scan = self._polls + len(self._directories) // DIRECTORIES_PER_POLL
+        return True
 
     def _scan(self) -> list[_Run]:
         """Find new and removed runs. Return the runs whose files may have changed."""
@@ -258,7 +273,8 @@ class _Run:
             report["divergence"] = record.divergence.stored()
         metrics = report.pop("metrics", None) or []
         if metrics:  # the list holds all runs, and ranks them by one round
-            report["metrics"] = [entry for entry in metrics if entry["round"] == record.measured_round]
+            measured_round = record.measured_round
+            report["metrics"] = [entry for entry in metrics if entry["round"] == measured_round]
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
             self._metrics = metrics
         self.is_over = not runs

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-_NOT_SETTINGS: Final = ("app.source", "suspend", "stop")
+_NOT_SETTINGS: Final = ("app.source.", "suspend.", "stop.")
 """Fields of a spec that do not change what a training does. The app's digest says which app it is."""
+
+_to_json: Final = json.JSONEncoder(ensure_ascii=False).encode
 
 
 def flatten(spec: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[str, str]:
@@ -16,15 +18,13 @@ def flatten(spec: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[s
     configuration: the record in the model card or the report, which also has the app's own defaults. See
         federation/apps/run_record.py.
     """
-    settings = _flat(spec)
-    settings |= {
-        path.replace("runConfig", "app.runConfig", 1) if path.startswith("runConfig") else path: value
-        for path, value in _flat(configuration).items()
-    }
+    values = dict(_flat(spec))
+    for path, value in _flat(configuration):
+        values[f"app.{path}" if path.startswith("runConfig") else path] = value
     return {
-        path: value
-        for path, value in sorted(settings.items())
-        if not any(path == excluded or path.startswith(f"{excluded}.") for excluded in _NOT_SETTINGS)
+        path: value if isinstance(value, str) else _to_json(value)
+        for path, value in sorted(values.items())
+        if not f"{path}.".startswith(_NOT_SETTINGS)
     }
 
 
@@ -46,12 +46,9 @@ def differing(of_each: Sequence[Mapping[str, str]], incomplete: Sequence[bool]) 
     return rows
 
 
-def _flat(value: Any, path: str = "") -> dict[str, str]:
-    if isinstance(value, Mapping):
-        settings: dict[str, str] = {}
-        for key, entry in value.items():
-            settings |= _flat(entry, f"{path}.{key}" if path else str(key))
-        return settings
-    if value is None or value == []:
-        return {}
-    return {path: value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)}
+def _flat(fields: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:
+    for key, value in fields.items():
+        if isinstance(value, dict):
+            yield from _flat(value, f"{prefix}{key}.")
+        elif value is not None and value != []:
+            yield f"{prefix}{key}", value

@@ -125,7 +125,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "key": entry.key,
         "name": training.full_name,
         "place": entry.place,
-        "notes": dataclasses.asdict(entry.record.notes) if entry.place else None,
+        "notes": vars(entry.record.notes) if entry.place else None,
         "phase": phase or training.phase,
         "divergence": entry.record.diverged,
         "hasRunAllRounds": entry.record.has_run_all_rounds,

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from pathlib import Path
 
-from tests.bench import everyday_audit, everyday_costs, everyday_tables, figures, parts
+from tests.bench import everyday_audit, everyday_costs, everyday_runs, everyday_tables, figures, parts
 
 _JOBS: dict[str, Callable[[Path, bool], Iterable[everyday_costs.Comparison]]] = {
     "predictions": everyday_tables.compare_predictions,
     "simulations": everyday_tables.compare_simulations,
     "audit logs": everyday_audit.compare,
+    "lists of runs": everyday_runs.compare,
 }
 """Each gets an empty directory, and whether the run is quick."""
 

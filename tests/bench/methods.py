@@ -116,6 +116,7 @@ BY_PART = {
         | `hanse simulate` with three edges | a script that reads with pandas and fits that pipeline |
         | `hanse audit show` | `json.loads` of each line |
         | `hanse audit verify` and `report` | the same, with each line's hash and signature checked |
+        | `hanse runs list`, and `hanse ui` up to its list | `json.loads` of each run's status and report |
 
         The synthetic table has eight columns of numbers, of which seven have 5 % missing values, two columns
         of categories, and a label with two classes. Both models are logistic regressions.

@@ -11,10 +11,9 @@ import typer
 
 from federation.models import app_metrics
 from federation.models.runs import Record
-from hanse.cli.common import groups, listings, note_options, options, output, times
-from hanse.cli.model import models
+from hanse.cli.common import garbage, groups, listings, note_options, options, output, times
+from hanse.cli.model import model_comparison
 from hanse.display import noise_intervals, tables
-from hanse.hub import histories, trainings
 from hanse.results import rankings, records, run_finder, selection
 
 _NARROW_SETTINGS = 5
@@ -66,10 +65,13 @@ def show(
     """
     session = options.session()
     if namespace or session.names_cluster:
+        from hanse.hub import histories  # only here, because it takes long to import
+
         all_runs = session.run(histories.records_of, namespace)
         if_empty = f"there is no training; start one with: {session.command('apply', 'FILE')}"
     else:
-        all_runs = records.of_simulations(session)
+        with garbage.paused():
+            all_runs = records.of_simulations(session)
         if_empty = f"there is no run below {run_finder.RUNS}/; start one with: {session.command('simulate')}"
     matching = selection.select(all_runs, where=where or (), tags=tags or (), sort=sort, reverse=reverse)
     matching = rankings.sort_listed(session, matching, sort)
@@ -97,6 +99,8 @@ def get(
     if not names:
         show(namespace=namespace, form=form)
         return
+    from hanse.hub import trainings  # only here, because it takes long to import
+
     session = options.session()
     sources = dict.fromkeys(
         run_finder.find(session, name, namespace, in_context=session.names_cluster) for name in names
@@ -119,16 +123,16 @@ def _print(
 ) -> None:
     columns = [] if form.is_document else _columns(matching, named, is_wide=form is output.Output.WIDE)
     now = dt.datetime.now(dt.UTC)
+    headings = {column: tables.plain(column.upper()) for column in columns}
     rows = [
         {
-            tables.plain(column.upper()): selection.cell(record, column)
-            + noise_intervals.label_metric(record, column)
-            for column in columns
+            heading: selection.cell(record, column) + noise_intervals.label_metric(record, column)
+            for column, heading in headings.items()
         }
         | {"AGE": times.age((record.training.created_at or ""), now)}
         for record in matching
     ]
-    documents = [record.document() for record in matching]
+    documents = [record.document() for record in matching] if form.is_document else []
     listings.show(form, documents, rows, if_empty, wanted=wanted, name_field="run")
 
 
@@ -160,7 +164,7 @@ app.command(
         # Compare two runs by their names
         hanse runs compare baseline faster
     """,
-)(models.compare)
+)(model_comparison.compare)
 
 
 @app.command("edit")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import datetime as dt
 from pathlib import Path
 from typing import Annotated
@@ -15,7 +14,7 @@ from federation.apps import written_files
 from federation.models import app_metrics, model_store, stored_models
 from hanse.api_server import kube_api
 from hanse.cli.common import groups, help_pages, options, output, times
-from hanse.cli.model import stored
+from hanse.cli.model import model_comparison, stored
 from hanse.display import tables
 from hanse.hub import downloads, models, stored_versions, team_stores, trainings
 from hanse.results import earlier_runs, model_cards
@@ -222,49 +221,4 @@ app.command("delete", connects=True)(stored.delete)
 app.command("tidy", connects=True)(stored.tidy)
 
 
-@app.command("compare", connects=True)
-def compare(
-    sources: Annotated[
-        list[str],
-        typer.Argument(
-            metavar="RUN|TRAINING…", help="Two or more simulations, or trainings as NAMESPACE/NAME."
-        ),
-    ],
-    in_namespace: options.Namespace = "",
-    namespace: options.InstalledIn = kube_api.HUB_NAMESPACE,
-    form: output.Form = output.Output.TEXT,
-) -> None:
-    """Compare the metrics and settings of models side by side.
-
-    Only the settings that differ are shown.
-
-    Examples:
-        # Compare two trainings
-        hanse models compare cardiology/hospitals cardiology/hospitals-2
-    """
-    session = options.session()
-    if len(sources) < 2:
-        raise Refused("specify at least two models to compare")
-    loaded_cards = models.cards(session, sources, in_namespace, namespace, models.card_for_comparison)
-    titles, cards = [title for title, _ in loaded_cards], [card for _, card in loaded_cards]
-    measured, different = model_cards.comparison(cards)
-    if form.is_document:
-        described = [
-            {"model": title, **{key: card.get(key) for key in ("sha256", "round")}}
-            for title, card in loaded_cards
-        ]
-        on_same = {
-            name: None if shared is None else dataclasses.asdict(shared)
-            for name, shared in model_cards.on_same_clusters(cards).items()
-        }
-        output.show(
-            form, {"models": described, "metrics": measured, "onSameClusters": on_same, "settings": different}
-        )
-        return
-    typer.echo("\n".join(model_cards.metric_tables(titles, cards)))
-    typer.echo("")
-    typer.echo(
-        model_cards.side_by_side("SETTING", titles, different, is_exact=True)
-        if different
-        else "the settings are the same"
-    )
+app.command("compare", connects=True)(model_comparison.compare)

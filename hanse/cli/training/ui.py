@@ -16,13 +16,13 @@ import typer
 from federation.api import meta, sentences
 from federation.kube import errors
 from federation.system import operating_system
-from hanse.cli.common import options, output
+from hanse.cli.common import garbage, options, output
 from hanse.edge import access, machines
 from hanse.edge.membership import edge_manifests
 from hanse.results import earlier_runs, edge_reports, outcomes, run_finder
 from hanse.session.errors import Refused
 from hanse.session.session import Session
-from hanse.ui import hub, owner_pages, run_directories, server
+from hanse.ui import owner_pages, run_directories, server
 
 _T = TypeVar("_T")
 
@@ -82,7 +82,8 @@ def ui(
         assert task is not None
         for number in (signal.SIGINT, signal.SIGTERM):
             asyncio.get_running_loop().add_signal_handler(number, task.cancel)
-        page = await _started(local, port)
+        with garbage.paused():
+            page = await _started(local, port)
         async with contextlib.AsyncExitStack() as connections:
             try:
                 page.owner.knows_cluster.clear()
@@ -178,6 +179,8 @@ async def _connect(
         page.notes.append(f"Trainings on a hub are not shown: {error}.")
         page.owner.knows_cluster.set()
         return
+    from hanse.ui import hub  # a page with only simulations need not wait for this import
+
     kinds = await _served_kinds(connected)
     is_only_edge = kinds is not None and access.POLICY in kinds and hub.TRAINING not in kinds
     if not is_only_edge:  # it also says why a cluster does not answer

@@ -68,6 +68,14 @@ def test_showing_an_audit_file_imports_nothing_that_only_clusters_need(tmp_path)
     assert not modules & {*HEAVY, "aiohttp", "federation.api.training"}
 
 
+@pytest.mark.slow
+def test_the_list_of_simulations_imports_nothing_that_only_clusters_need(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    printed, modules = imported("runs", "list")
+    assert "there is no run" in printed
+    assert not modules & {*HEAVY - {"safetensors"}, "aiohttp"}
+
+
 def modules_after(*imports):
     program = f"import sys, {', '.join(imports)}; print(*sys.modules)"
     return set(subprocess.check_output([sys.executable, "-c", program], text=True).split())
