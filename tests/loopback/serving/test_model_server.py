@@ -139,6 +139,14 @@ async def test_a_server_on_loopback_refuses_a_foreign_host() -> None:
                 assert answer.status == status, host
 
 
+async def test_a_server_on_all_interfaces_accepts_the_host_that_a_proxy_keeps() -> None:
+    model = of(lambda inputs: inputs)
+    async with server.serving(model, "0.0.0.0") as url, aiohttp.ClientSession() as session:
+        local_url = url.replace("0.0.0.0", "127.0.0.1")
+        async with session.get(f"{local_url}/v2", headers={"Host": "other.example"}) as answer:
+            assert answer.status == 200
+
+
 async def test_more_work_than_the_limits_allow_is_refused() -> None:
     """Probes are answered while a prediction runs. What exceeds a limit gets an error at once."""
     has_begun, may_end = threading.Event(), threading.Event()

@@ -358,6 +358,16 @@ def test_a_file_needs_each_column_once_and_whole_lines(plant: Any, tmp_path: Pat
         )
 
 
+def test_an_empty_column_stands_for_an_input_that_a_file_does_not_have(
+    app: Any, plant: Any, tmp_path: Path
+) -> None:
+    without_heat = {name: value for name, value in PLANT.items() if name != "heat"}
+    assert score(plant, tmp_path, without_heat) == (2, [])
+    exit_code, (scored,) = score(plant, tmp_path, without_heat | {"heat": ""})
+    ((coded,),) = ask(app, plant, [PLANT | {"heat": -99.9}])
+    assert (exit_code, float(scored["wear"])) == (0, pytest.approx(coded["wear"]))
+
+
 def test_a_data_frame_needs_each_column(plant: Any) -> None:
     frame = Frame({name.replace("heat", "heat c"): [value] for name, value in PLANT.items()})
     with pytest.raises(ValueError, match="the data frame has no column heat"):

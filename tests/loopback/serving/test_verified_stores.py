@@ -1,9 +1,11 @@
-"""An FTP store gets its password only after it has proved its identity."""
+"""An FTP or SFTP store gets its password only after it has proved its identity."""
 
 import contextlib
 import json
 import socketserver
 import ssl
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
@@ -81,3 +83,47 @@ def test_a_server_without_tls_needs_the_users_consent() -> None:
         assert not passwords
         refusal(f"ftp://127.0.0.1:{port}/m", {}, tls=False)
         assert passwords == ["hush"]
+
+
+PARAMIKO = """
+class MissingHostKeyPolicy:
+    def missing_host_key(self, client, hostname, key): pass
+class AutoAddPolicy(MissingHostKeyPolicy): pass
+class WarningPolicy(MissingHostKeyPolicy): pass
+class RejectPolicy(MissingHostKeyPolicy): pass
+class BadHostKeyException(Exception): pass
+
+class SSHClient:
+    def load_system_host_keys(self): pass
+    def close(self): pass
+    def set_missing_host_key_policy(self, policy):
+        self.policy = policy() if isinstance(policy, type) else policy
+    def connect(self, hostname, port=22, username=None, password=None):
+        self.policy.missing_host_key(self, hostname, b"unknown")
+        print("received", password)
+        raise PermissionError("no")
+"""
+"""The part of paramiko that meets a server with an unknown key, which refuses every login."""
+
+CHECK = """
+import sys
+from federation.models import model_store
+try:
+    model_store.check("sftp://127.0.0.1/m", model_store.Key({"options.json": sys.argv[1].encode()}))
+except model_store.StoreFailed as error:
+    print(error)
+"""
+
+
+@pytest.mark.slow
+def test_an_unknown_host_key_needs_the_users_consent(tmp_path: Path) -> None:
+    """Only users of SFTP install paramiko. fsspec would keep its stand-in, so this needs another process."""
+    (tmp_path / "paramiko.py").write_text(PARAMIKO)
+
+    def check(**options: str) -> str:
+        command = [sys.executable, "-c", CHECK, json.dumps(LOGIN | options)]
+        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
+
+    refused = check()
+    assert 'set "host_key_policy": "auto_add"' in refused and "hush" not in refused
+    assert "received hush" in check(host_key_policy="auto_add")

@@ -164,7 +164,9 @@ import numpy as np
 
 class Site(fl.client.NumPyClient):
     def fit(self, parameters, config):
-        return [np.array([split, np.random.normal(), random.random()])], 1, {}
+        drawn = [split, np.random.normal(), random.random()]
+        np.random.seed(7)
+        return [np.array([*drawn, np.random.random()])], 1, {}
 
 class Recording(fl.server.strategy.FedAvg):
     def aggregate_fit(self, server_round, results, failures):
@@ -179,7 +181,7 @@ def client_fn(context):
 random.seed(42)
 np.random.seed(42)
 split = np.random.random()
-strategy = Recording(fraction_evaluate=0, initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(3)]))
+strategy = Recording(fraction_evaluate=0, initial_parameters=fl.common.ndarrays_to_parameters([np.zeros(4)]))
 config = fl.server.ServerConfig(1)
 fl.simulation.start_simulation(client_fn=client_fn, num_clients=2, config=config, strategy=strategy)
 """
@@ -192,6 +194,7 @@ def test_a_scripts_seed_decides_its_split_but_not_the_noise(tmp_path: Path, star
     first, second = json.loads((tmp_path / "run/files/replies.json").read_text())
     assert first[0] == second[0] == np.random.RandomState(42).random()
     assert first[1] != second[1] and first[2] != second[2]
+    assert first[3] == second[3] == np.random.RandomState(7).random(), "a seed inside fit stays in force"
 
 
 NUMBERED = """

@@ -44,3 +44,7 @@ def test_the_copy_of_an_app_ignores_what_the_original_ignores(tmp_path: Path, ig
     packed = bundle.read(bundle.pack(tmp_path / "demo/app").data)
     assert "tiny/client_app.py" in packed and "tiny/patients.json" not in packed
     assert list_staged_with_marker(tmp_path / "demo") == ["training.yaml"]
+
+    (tmp_path / ignore_file).write_text("")
+    assert terminal.hanse("new", tmp_path / "again", "--app", repository / "app").exit_code == 0
+    assert "tiny/patients.json" in bundle.read(bundle.pack(tmp_path / "again/app").data)

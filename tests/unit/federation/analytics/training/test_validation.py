@@ -94,6 +94,11 @@ def test_the_latest_rows_are_held_out_in_any_order_of_the_file(tmp_path: Path) -
     assert division.withheld == [0, 0]
 
 
+def test_without_the_line_for_time_rows_of_any_age_are_held_out(tmp_path: Path) -> None:
+    division = divide(write(tmp_path, stamp=hours(103)), {"time": ""})  # the templates' default
+    assert min(rows_of(division.held_out)) < 50 and max(rows_of(division.training)) > 90
+
+
 def test_the_repeated_hour_in_autumn_is_ordered_by_its_offset(tmp_path: Path) -> None:
     stamps = [f"26/10/2025 02:{minute}+0{offset}:00" for offset in (2, 1) for minute in range(10, 60, 10)]
     config = {"time": "stamp", "validation-fraction": 0.5}

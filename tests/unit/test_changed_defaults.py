@@ -1,0 +1,59 @@
+"""Each step in the changelog's table of changed defaults has a test that takes it."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).resolve().parents[2]
+
+TESTS = {
+    "`approval: Automatic`": "test_a_training_waits_once_its_rule_no_longer_says_automatic",
+    "`--yes`": "test_a_pipe_at_a_terminal_approves_nothing",
+    "`knownMembers`": "test_only_a_stored_rule_may_omit_known_members",
+    "--client-state pod": "test_a_training_runs_if_the_owner_has_chosen_to_have_no_volumes",
+    "hanse audit archive": "test_a_training_continues_after_a_full_log_is_archived",
+    "iconv": "test_the_advised_command_converts_the_file",
+    "[coef, intercept, columns]": (
+        "test_under_a_release_that_changes_sums_it_averages_and_weighs_by_evaluation_rows"
+    ),
+    "PGSSLMODE": "test_an_export_over_the_network_needs_a_verified_server",
+    '"tls": false': "test_a_server_without_tls_needs_the_users_consent",
+    '"auto_add"': "test_an_unknown_host_key_needs_the_users_consent",
+    "may-delete=true": "test_the_claim_is_guarded",
+    "`sends = [...]`": "test_the_line_in_the_status_lets_the_record_leave",
+    "`hanse_sends`": "test_an_app_in_an_image_declares_with_the_line_in_its_refusal",
+    "`appOutput: Allow`": "test_the_text_leaves_only_while_the_owner_allows_the_apps_output",
+    'minimumFraction: "0"': "test_the_others_go_on_without_a_tiny_edge",
+    "onStateLoss: Continue": "test_a_lost_state_ends_it_until_the_user_accepts_the_loss",
+    "specify the run": "test_it_fails_and_answers_only_if_it_is_named",
+    "keepRounds: 3": "test_only_keep_rounds_deletes_the_models_of_earlier_trainings",
+    "personal-state": "test_a_model_that_needs_the_edges_offsets_is_served_only_after_the_apps_choice",
+    "`numbers`": "test_a_misreading_stops_the_training_until_its_line_is_added",
+    "Remove `time`": "test_without_the_line_for_time_rows_of_any_age_are_held_out",
+    "an empty column": "test_an_empty_column_stands_for_an_input_that_a_file_does_not_have",
+    "keeps its mode": "test_a_new_result_is_private_and_ignored_and_an_existing_one_keeps_its_mode",
+    "--address 0.0.0.0": "test_a_server_on_all_interfaces_accepts_the_host_that_a_proxy_keeps",
+    "a comment in `pyproject.toml`": "test_the_refusals_line_excludes_only_the_stray_files",
+    "`.gitignore`": "test_the_copy_of_an_app_ignores_what_the_original_ignores",
+    "seed inside `fit`": "test_a_scripts_seed_decides_its_split_but_not_the_noise",
+}
+"""The test that takes a step, by words that only this step has."""
+
+
+def read_steps() -> list[str]:
+    """Return the last cell of each row in the changelog's first table, unless that row has no step."""
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+    _header, _rule, *rows = re.findall(r"(?m)(?:^\|.*\n)+", changelog)[0].splitlines()
+    steps = [row.split("|")[-2].strip() for row in rows]
+    return [step for step in steps if step != "None."]
+
+
+def test_each_step_has_an_entry_and_each_entry_one_step() -> None:
+    steps = read_steps()
+    assert [step for step in steps if not any(words in step for words in TESTS)] == []
+    assert [words for words in TESTS if sum(words in step for step in steps) != 1] == []
+
+
+def test_the_listed_tests_exist() -> None:
+    sources = (file.read_text("utf-8") for file in (ROOT / "tests").rglob("test_*.py"))
+    defined = {name for source in sources for name in re.findall(r"def (test_\w+)", source)}
+    assert set(TESTS.values()) - defined == set()
