@@ -1,4 +1,4 @@
-# Made by `python -m federation.api.crds --output crds/`; change the models in federation/api instead.
+# Made by `make generate`; change the models in federation/api instead.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:

@@ -15,7 +15,8 @@ through these packages in order:
 
 For a private dataset, `parts` divides the data and `agent/sample_and_aggregate` runs a client beside each
 part. `packages` is a separate program that fetches and unpacks the packages and files that an app brings.
-`agent/serving` runs the model servers of this edge.
+`agent/serving` runs the model servers of this edge. `audit` writes the audit log. On a standalone edge,
+`sandboxes` takes the place of pods.
 
 Start reading in `agent/lifecycle` for the agent and in `client/app` for the client.
 """

@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 
 import aiohttp
 
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 

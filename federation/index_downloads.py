@@ -24,7 +24,7 @@ import yarl
 from packaging import utils as package_names
 
 from federation import http_requests
-from federation.api import package_indexes
+from federation.api.fields import package_indexes
 from federation.api.text import untrusted_text
 from federation.apps import lock as locks
 

@@ -16,7 +16,7 @@ from __future__ import annotations
 import importlib
 from typing import TYPE_CHECKING
 
-from hanse.installed import name_clashes
+from hanse.common.installed import name_clashes
 
 __all__ = [
     "Edge",
@@ -36,7 +36,7 @@ __all__ = [
 ]
 
 _MODULES = {
-    **dict.fromkeys(("Error", "Failed", "Refused"), "session.errors"),
+    **dict.fromkeys(("Error", "Failed", "Refused"), "common.session.errors"),
     "Edge": "api.edges",
     "Hub": "api.hubs",
     "Table": "api.tables",
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from hanse.api.local import new, run, runs, simulate, sweep
     from hanse.api.results import Run, Runs, TrainingFailed
     from hanse.api.tables import Table
-    from hanse.session.errors import Error, Failed, Refused
+    from hanse.common.session.errors import Error, Failed, Refused
 else:
 
     def __getattr__(name: str) -> object:

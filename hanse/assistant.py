@@ -16,18 +16,19 @@ from mcp.server.mcpserver.exceptions import ToolError
 from mcp.server.mcpserver.resolve import Elicit, Resolve
 from mcp.types import ToolAnnotations
 
-from federation.api import reasons
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from coordinator.operator.kube import round_history as rounds
+from federation.api.statuses import reasons
 from federation.api.text import untrusted_text
 from federation.kube import client, errors
-from federation.kube import round_history as rounds
-from federation.models import round_history, training_status
-from federation.models.training_view import Training
+from federation.models import round_history
 from federation.system import version
-from hanse.api_server import kube_api
-from hanse.hub import clusters as hub_clusters
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Error
+from hanse.common.session.session import Session
 from hanse.hub import trainings
-from hanse.session.errors import Error
-from hanse.session.session import Session
+from hanse.hub.administration import clusters as hub_clusters
 
 _T = TypeVar("_T")
 

@@ -1,6 +1,6 @@
 """The step of the wheel's build that copies manifests, CRDs, examples and locks into the package `hanse`.
 
-pyproject.toml names this command. hanse/installed/bundled.py selects the files, and finds them again.
+pyproject.toml names this command. hanse/common/installed/bundled.py selects the files, and finds them again.
 """
 
 import runpy
@@ -10,7 +10,7 @@ from pathlib import Path
 from setuptools.command.build_py import build_py
 
 # Not imported: the package needs libraries that a build's environment lacks.
-BUNDLED = runpy.run_path(str(Path(__file__).resolve().parents[1] / "hanse" / "installed" / "bundled.py"))
+BUNDLED = runpy.run_path(str(Path(__file__).resolve().parents[1] / "hanse/common/installed/bundled.py"))
 
 
 class BuildPy(build_py):

@@ -7,7 +7,7 @@ import os
 import shutil
 import subprocess
 
-from hanse.distribution import cache
+from hanse.installation.distribution import cache
 
 
 def program(name: str, package: str = "") -> str | None:

@@ -11,8 +11,9 @@ import sys
 from collections.abc import Sequence
 
 from federation.system.version import VERSION
-from hanse.distribution import image_tags, images
-from hanse.distribution.images import with_docker
+from hanse.installation import image_tags
+from hanse.installation.distribution import images
+from hanse.installation.distribution.images import with_docker
 from tools import releasing
 
 ENGINES = ("docker", "podman")

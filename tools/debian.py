@@ -10,7 +10,7 @@ import subprocess
 import tempfile
 import time
 
-from hanse.distribution import cache
+from hanse.installation.distribution import cache
 
 TRIES = 120
 

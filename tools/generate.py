@@ -22,14 +22,14 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[1]
 
 STUBS = "federation/wire/hanse.proto"
-SCHEMAS = "federation/api/stored_schemas.json"
+SCHEMAS = "federation/api/schemas/stored_schemas.json"
 GENERATORS = (
     [
         sys.executable, "-m", "grpc_tools.protoc", "-I.",
         "--python_out=.", "--pyi_out=.", "--grpc_python_out=.", STUBS,
     ],
-    [sys.executable, "-m", "federation.api.stored_schemas", SCHEMAS],
-    [sys.executable, "-m", "federation.api.crds", "--output", "crds"],
+    [sys.executable, "-m", "federation.api.schemas.stored_schemas", SCHEMAS],
+    [sys.executable, "-m", "federation.api.schemas.crds", "--output", "crds"],
     [sys.executable, str(ROOT / "tools/reference.py"), "docs/reference"],
     [sys.executable, str(ROOT / "tools/charts.py"), "charts"],
     [sys.executable, str(ROOT / "tools/monitoring.py"), "manifests/monitoring"],

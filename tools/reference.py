@@ -24,15 +24,18 @@ import typer.main
 import yaml
 
 import hanse
+from coordinator.access import authorisation
 from coordinator.aggregator.rounds import transitions
 from coordinator.operator import config as coordinator_config
 from edge_agent.agent import config as agent_config
 from edge_agent.agent import lifecycle
 from edge_agent.agent.owner import owner_metrics
-from federation.api import meta, reasons, release_words, resources, schema
+from federation.api import meta, resources
+from federation.api.owner_rules import release_words
+from federation.api.schemas import schema
+from federation.api.statuses import reasons
 from federation.serving import request_metrics
 from federation.telemetry import metrics
-from federation.trust import authorisation
 from hanse.cli import root
 from hanse.cli.common import help_pages, output
 from hanse.cli.training import watch

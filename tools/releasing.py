@@ -15,8 +15,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from federation.system.version import VERSION
-from hanse.distribution import images, wheels
-from hanse.distribution.images import archive
+from hanse.installation.distribution import images, wheels
+from hanse.installation.distribution.images import archive
 from tools import conda, site_archive
 
 ROOT = Path(__file__).resolve().parents[1]

@@ -172,7 +172,7 @@ def narrow_to_files(part: Part) -> Part:
 
 def inspect_machine(minors: Sequence[str]) -> Findings:
     """Ask this machine; makes nothing."""
-    from hanse.lab import choose, interface, programs
+    from hanse.simulation.lab import choose, interface, programs
     from tests.fakes import controlplane
 
     try:
@@ -192,7 +192,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run every part, so that one that fails hides nothing of the others; the exit status of the first that
     fails, and 1 where nothing ran or CI would leave something out.
     """
-    from hanse.lab import programs
+    from hanse.simulation.lab import programs
 
     parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
     parser.add_argument("--lanes", type=str.split, default=LANES)
@@ -309,7 +309,7 @@ class Background:
 
 def make_programs(minors: Sequence[str], out: IO[str]) -> Result:
     """Download or build the programs of these releases, with a line of progress now and then."""
-    from hanse.lab import programs
+    from hanse.simulation.lab import programs
 
     title = "programs of a cluster, made once and kept in the cache"
     print(f"--- {title}", file=out, flush=True)

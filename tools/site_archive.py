@@ -18,9 +18,9 @@ from typing import Any
 
 from federation.apps import contents, environment
 from federation.system.version import VERSION
-from hanse.distribution import source, wheels
-from hanse.installed import bundled
-from hanse.machine import service
+from hanse.common.installed import bundled
+from hanse.edge.machine import service
+from hanse.installation.distribution import source, wheels
 
 PYTHON_LOCK = bundled.REQUIREMENTS / "site-python.json"
 """For each architecture: the SHA-256 of each package, by NAME=VERSION=BUILD."""

@@ -61,7 +61,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/hanse/lab/v1.*
-          key: ${{ inputs.target }}-${{ matrix.part }}-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
+          key: ${{ inputs.target }}-${{ matrix.part }}-${{ hashFiles('hanse/simulation/lab/releases.py', 'hanse/simulation/lab/binaries/*/go.sum') }}
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with: {name: files, path: dist}
       - run: apt-get install -y r-base-core

@@ -64,7 +64,7 @@ jobs:
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
           path: ~/.cache/hanse/lab
-          key: lab-${{ hashFiles('hanse/lab/releases.py', 'hanse/lab/binaries/*/go.sum') }}
+          key: lab-${{ hashFiles('hanse/simulation/lab/releases.py', 'hanse/simulation/lab/binaries/*/go.sum') }}
       - uses: ./.github/actions/lab-host
       # GitHub sets CI=true. So this fails if no lab can run, and if a test is skipped.
       - run: make test-kubernetes

@@ -6,11 +6,12 @@ import argparse
 import os
 from pathlib import Path
 
+from coordinator import open_files
 from federation.apps import breakpoints, environment
-from federation.system import allocator, interpreter, open_files, parent_death, parser_lock
+from federation.system import allocator, interpreter, parent_death, parser_lock
 from federation.telemetry import logs
 from federation.trust import tls
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 
 def main() -> None:
@@ -33,7 +34,7 @@ def main() -> None:
     tls.require()  # before flwr, which imports grpc
 
     from coordinator.aggregator import config, exits, final_report, hosts
-    from federation.api import reasons
+    from federation.api.statuses import reasons
     from federation.flower import compatibility
 
     if arguments.attested is None:

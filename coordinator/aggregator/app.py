@@ -31,11 +31,13 @@ from coordinator.aggregator.journal import database, errors, lock, schema
 from coordinator.aggregator.recording import tracing
 from coordinator.aggregator.resume import call_history
 from coordinator.aggregator.serverapp import first_model, model_saving
-from federation.api import reasons, sentences, training
+from coordinator.telemetry import trace_ids
+from federation.api import sentences, training
+from federation.api.statuses import reasons
 from federation.flower import host, node_ids
 from federation.models import round_history
 from federation.system import failpoints
-from federation.telemetry import logs, trace_ids
+from federation.telemetry import logs
 from federation.trust import directory as trust
 
 log = logs.get_logger(__name__)

@@ -27,7 +27,9 @@ from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.resume import replay_guess, restart_notes, snapshots
 from coordinator.aggregator.serverapp import first_model, grid, loading, observer, total_rounds
 from coordinator.aggregator.sizing import checks
-from federation.api import reasons, training
+from coordinator.telemetry import trace_ids
+from federation.api import training
+from federation.api.statuses import reasons
 from federation.apps import errors as app_errors
 from federation.apps import tracebacks
 from federation.flower import (
@@ -40,7 +42,7 @@ from federation.flower import (
 from federation.flower.internals import Check
 from federation.models import cards
 from federation.system import allocator, failpoints
-from federation.telemetry import logs, trace_ids
+from federation.telemetry import logs
 
 log = logs.get_logger(__name__)
 

@@ -15,7 +15,9 @@ import pydantic
 from coordinator.aggregator import state_losses
 from coordinator.aggregator.journal import schema
 from federation.wire import hanse_pb2 as pb
-from federation.wire import limits, outbox, state_marks
+from federation.wire import limits
+from federation.wire.messages import state_marks
+from federation.wire.streams import outbox
 
 REMEMBERED = 16
 """Of each list of a client. A strategy sends it one message at a time."""

@@ -23,8 +23,10 @@ from coordinator.aggregator.recording import rounds_file
 from federation.system import version
 from federation.telemetry import logs
 from federation.trust import calls, connection_errors, credentials, directory, following, keys
-from federation.wire import addresses, denials, keepalive, protocol, texts
+from federation.wire import denials, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire.messages import texts
+from federation.wire.network import addresses, keepalive
 
 import grpc  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 import grpc.aio  # isort: skip

@@ -9,12 +9,13 @@ from collections.abc import Iterator
 from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.rounds import refusal_remedies
 from coordinator.aggregator.serverapp import loading, observer
-from federation.api import ending_words, failures, reasons, sentences
-from federation.api.reasons import UpdateViolation
-from federation.api.training_ending import EndingNotice, NoticeReason, build_notice
+from coordinator.models import divergence
+from federation.api import sentences
+from federation.api.statuses import ending_words, failures, reasons
+from federation.api.statuses.reasons import UpdateViolation
+from federation.api.statuses.training_ending import EndingNotice, NoticeReason, build_notice
 from federation.apps import tracebacks
 from federation.flower import host
-from federation.models import divergence
 
 MAXIMUM_CAUSES = 8
 """How many different errors of ClientApps follow the sentence of a failed training."""

@@ -6,9 +6,10 @@ import dataclasses
 import math
 from collections.abc import Mapping
 
-from federation.api import gate_terms, meta, training_privacy
+from federation.api import gate_terms, meta
+from federation.api.statuses import training_privacy
+from federation.api.statuses.training_privacy import NoiseReason
 from federation.api.text import untrusted_text
-from federation.api.training_privacy import NoiseReason
 from federation.models import app_metrics, metric_noise
 from federation.wire import hanse_pb2 as pb
 

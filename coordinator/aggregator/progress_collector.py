@@ -15,8 +15,9 @@ from typing import Any
 from coordinator.aggregator import hub_messages, metrics_log, noise_report, participation, state_losses
 from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions, round_rules
-from federation.api import failures, reasons, release
 from federation.api import training as training_api
+from federation.api.owner_rules import release
+from federation.api.statuses import failures, reasons
 from federation.models import app_metrics, cards
 from federation.telemetry import logs
 from federation.wire.bandwidth import rates

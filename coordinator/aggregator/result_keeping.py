@@ -11,9 +11,10 @@ from coordinator.aggregator.serverapp import (
     model_saving,
     observer,
 )
-from federation.api import failures, reasons, training
-from federation.api.training_ending import EndingNotice, NoticeReason
-from federation.models import data_changes
+from coordinator.models import data_changes
+from federation.api import training
+from federation.api.statuses import failures, reasons
+from federation.api.statuses.training_ending import EndingNotice, NoticeReason
 
 _TOO_FEW_CLUSTERS = failures.MISSING_REPLIES | {reasons.TrainingReason.TOO_FEW_MEMBERS}
 _WITHOUT_A_FAILED_ROUND = {

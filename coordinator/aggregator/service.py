@@ -29,7 +29,8 @@ from coordinator.aggregator.exchange import server
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.rounds import events, round_rules
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from federation.flower import node_ids
 from federation.system import paused_clock
 from federation.telemetry import logs

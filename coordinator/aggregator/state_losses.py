@@ -13,7 +13,8 @@ from collections.abc import Callable, Iterable
 
 from federation.api import sentences, training
 from federation.models import cards
-from federation.wire import outbox, state_marks
+from federation.wire.messages import state_marks
+from federation.wire.streams import outbox
 
 JOURNAL = "journal"
 """In place of a part of a client's state: the journal lacks messages that the client has answered."""

@@ -13,6 +13,8 @@ Data passes through its packages in this order:
 7. `sni_router`: Envoy's configuration, which forwards TLS connections to the coordinator or to an aggregator.
 8. `model_services`: serves the trained models that ModelService resources name.
 
+`kube` has leader election and Events.
+
 Start reading in `handlers`, which names each kind's reconciler. `server` connects these parts. `local_hub`
 runs everything as local processes, `cluster_hub` runs it in Kubernetes.
 """

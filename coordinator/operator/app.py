@@ -18,7 +18,8 @@ from federation.trust import tls  # before grpc
 
 from coordinator.operator import server, suspension  # isort: skip
 from coordinator.operator import event_stream  # isort: skip
-from federation.system import hardening, open_files, parent_death, tasks
+from coordinator import open_files
+from federation.system import hardening, parent_death, tasks
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -87,10 +88,10 @@ async def _metrics(listen: str, hub: server.Coordinator) -> AsyncIterator[None]:
 
 def main(config_path: pathlib.Path) -> int:
     """Read the configuration and run. Return the process's exit status."""
+    from coordinator.operator.kube import leases
     from federation.api import errors
     from federation.api.text import settings_files
     from federation.kube import errors as kube_errors
-    from federation.kube import leases
 
     tls.require()
     hardening.restrict_process()

@@ -24,9 +24,10 @@ from coordinator.operator.enrollment import (
     token_store,
 )
 from coordinator.operator.enrollment.ca_rotation import Phase
+from coordinator.operator.kube import events
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import cluster_objects
-from federation.kube import errors, events, object_watch, stores
+from federation.kube import errors, object_watch, stores
 from federation.runtime import interface as runtimes
 from federation.system import tasks
 from federation.telemetry import logs

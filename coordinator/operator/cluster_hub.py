@@ -24,16 +24,17 @@ from coordinator.operator import ca_rotator, config, health, listeners, server
 from coordinator.operator.aggregators import index_fetches, pod_launcher
 from coordinator.operator.controllers import informer
 from coordinator.operator.enrollment import ca_start, token_store
+from coordinator.operator.kube import leases
 from coordinator.operator.model_services import reconciler, service_objects
 from coordinator.operator.planning import prerequisites, status_metrics
 from coordinator.operator.sessions import agents
 from coordinator.operator.sni_router import envoy, files
 from coordinator.operator.storage import app_store, cluster_objects, package_claims, round_histories
-from federation.kube import client, errors, leases
+from federation.kube import client, errors
 from federation.runtime import jobs, pods, processes
 from federation.system import tasks
 from federation.telemetry import logs, metrics
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 _log = logs.get_logger(__name__)
 

@@ -13,8 +13,9 @@ from typing import Annotated, Literal
 import pydantic
 
 from coordinator.operator.enrollment import tokens
-from federation.api import meta, model_urls
-from federation.api.package_indexes import Indexes
+from federation.api import meta
+from federation.api.fields import model_urls
+from federation.api.fields.package_indexes import Indexes
 from federation.trust import identity
 
 Pattern = Annotated[str, pydantic.Field(min_length=1, max_length=1024)]

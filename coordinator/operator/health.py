@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from aiohttp import web
 
 from federation.telemetry import metrics
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 REQUEST_SECONDS = 5.0
 """How long a connection may take to send its request before it is closed."""

@@ -10,13 +10,15 @@ from federation.trust import tls  # noqa: F401  # before grpc
 import grpc  # isort: skip
 import grpc.aio  # isort: skip
 
+from coordinator.access import authorisation, interceptors
 from coordinator.operator import config
 from coordinator.operator.enrollment import service
 from coordinator.operator.sessions import agents, aggregators
-from federation.trust import authorisation, credentials, interceptors
-from federation.wire import addresses, denials
+from federation.trust import credentials
+from federation.wire import denials
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from federation.wire import limits as wire_limits
+from federation.wire.network import addresses
 
 SERVER_OPTIONS = (
     ("grpc.server_handshake_timeout_ms", wire_limits.HANDSHAKE_SECONDS * 1000),

@@ -15,9 +15,10 @@ from typing import Any
 from coordinator.operator import ca_rotator, config, server
 from coordinator.operator.aggregators import process_launcher
 from coordinator.operator.enrollment import authority, ca_rotation, ca_secrets, token_secrets, tokens
+from coordinator.operator.kube import memory
 from coordinator.operator.storage import app_store, cluster_objects, round_histories
 from federation.api import manifests, meta, training
-from federation.kube import memory, stores
+from federation.kube import stores
 from federation.runtime import interface as runtimes
 from federation.runtime import processes
 

@@ -20,10 +20,11 @@ from coordinator.operator import ca_rotator, config, listeners, training_metrics
 from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.controllers import controller, wiring
 from coordinator.operator.enrollment import authority, ca_rotation, edge_clusters, service, token_store
+from coordinator.operator.kube import events
 from coordinator.operator.planning import snapshot, status_metrics
 from coordinator.operator.sessions import agents, aggregators, links
 from coordinator.operator.storage import app_store, journal_claims, round_histories
-from federation.kube import events, stores
+from federation.kube import stores
 from federation.runtime import interface as runtimes
 from federation.runtime import processes
 from federation.system import failpoints, tasks

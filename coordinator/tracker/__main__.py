@@ -8,11 +8,12 @@ import pathlib
 import sys
 import zlib
 
+from coordinator.models import model_store
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from coordinator.tracker import config, export, mlflow_client
-from federation.api import reasons
-from federation.models import model_store, round_history, stored_models
-from federation.models.runs import Record
-from federation.models.training_view import Training
+from federation.api.statuses import reasons
+from federation.models import round_history, stored_models
 from federation.runtime import interface
 from federation.system import parent_death, parser_lock
 from federation.telemetry import logs

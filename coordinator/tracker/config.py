@@ -24,7 +24,7 @@ class TrackerConfig(pydantic.BaseModel):
     """The FederatedTraining with its status."""
 
     configuration: dict[str, Any] = {}
-    """What the run consists of, see federation/apps/run_record.py."""
+    """What the run consists of, see coordinator/models/run_record.py."""
     rounds_directory: Path
     """The parts of the training's history, as the hub stores them."""
     model_url: str = ""

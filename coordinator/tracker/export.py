@@ -12,11 +12,12 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from coordinator.models.runs import Record
 from coordinator.tracker import mlflow_client, mlflow_records, model_loader, run_files
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.apps import lock as locks
 from federation.models import stored_models
-from federation.models.runs import Record
 from federation.serving import table_imports
 from federation.telemetry import logs
 
@@ -85,7 +86,7 @@ async def export(
     """Log what is missing: the configuration, the metrics of further rounds, and after the end the model.
 
     directory: see `run_files`.
-    configuration: what the run consists of (federation/apps/run_record.py), unless the model's card has it.
+    configuration: what the run consists of (coordinator/models/run_record.py), unless the card has it.
     blobs: the directory that has the files of the app's lock, by hash.
 
     Raises: TrackerFailed, OSError.

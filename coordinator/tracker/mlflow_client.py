@@ -24,7 +24,7 @@ from typing import Any, Final, TypeVar
 
 from coordinator.tracker import mlflow_requests
 from federation import http_requests
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 CONNECT_SECONDS: Final = 5.0
 ANSWER_SECONDS: Final = 60

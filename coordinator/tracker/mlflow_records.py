@@ -108,7 +108,7 @@ def metrics(record: round_history.Round, default_time: float) -> list[dict[str, 
 
 
 def settings(configuration: Mapping[str, Any], model_settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the settings of a run from its record (federation/apps/run_record.py) and spec.model."""
+    """Return the settings of a run from its record (coordinator/models/run_record.py) and spec.model."""
     values = {f"spec.{name}": value for name, value in model_settings.items()}
     values |= configuration.get("runConfig") or {}
     if strategy := configuration.get("strategy"):

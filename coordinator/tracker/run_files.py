@@ -17,12 +17,13 @@ import tomllib
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, cast
 
+from coordinator.models import training_status
+from coordinator.models.runs import Record
 from federation.apps import bundle
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
-from federation.models import round_history, stored_models, training_status
+from federation.models import round_history, stored_models
 from federation.models.cards import Card
-from federation.models.runs import Record
 
 _REPORT: Final = "report.json"
 _URL_SECRETS: Final = re.compile(r"(?<=//)[^/]*@|\?.*")

@@ -12,8 +12,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
+from coordinator.models.runs import Record
 from coordinator.tracker import export, mlflow_records, run_files
-from federation.models.runs import Record
 
 SCHEME: Final = "wandb://"
 

@@ -17,9 +17,9 @@ from typing import Any
 
 import pydantic
 
+from coordinator.models.runs import Notes, Record
+from coordinator.models.training_view import Training
 from coordinator.tracker import export, mlflow_client
-from federation.models.runs import Notes, Record
-from federation.models.training_view import Training
 from federation.system import parser_lock
 
 

@@ -36,13 +36,13 @@ from edge_agent.agent import hub_link as links
 from edge_agent.agent.clients import app_downloads, failed_trainings
 from edge_agent.agent.gate_control import gate_access
 from edge_agent.agent.owner import decision_log
+from edge_agent.audit import writer
 from edge_agent.gate import routes
 from edge_agent.policy import decision
-from federation.audit import writer
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
 from federation.trust import following
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

@@ -29,7 +29,7 @@ from federation.system import hardening, parent_death
 from federation.telemetry import logs
 from federation.trust import identity as identities
 from federation.trust import tls
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 _log = logs.get_logger(__name__)
 

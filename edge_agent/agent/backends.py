@@ -19,10 +19,11 @@ from edge_agent.agent.gate_control import gate_access
 from edge_agent.agent.owner import owner_files, owner_report
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
-from federation.api import app_packages, approvals, dataset, dataset_privacy
+from federation.api import dataset
+from federation.api.owner_rules import app_packages, approvals, dataset_privacy
 from federation.apps import contents
 from federation.runtime import interface
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 if TYPE_CHECKING:  # a simulation does not need the Kubernetes client
     from edge_agent.agent.owner import owner_apps

@@ -16,8 +16,8 @@ from edge_agent.agent import config as configs
 from federation.runtime import interface
 from federation.system import scratch
 from federation.telemetry import logs
-from federation.wire import addresses
 from federation.wire.bandwidth import rates, schedule, throttling
+from federation.wire.network import addresses
 
 _log = logs.get_logger(__name__)
 

@@ -36,11 +36,12 @@ from edge_agent.agent.clients import (
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.runtime import interface, processes
 from federation.system import failpoints, tasks
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

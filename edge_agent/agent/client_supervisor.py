@@ -26,12 +26,13 @@ from edge_agent.gate import routes
 from edge_agent.gate.privacy import notes
 from edge_agent.parts import division_files
 from edge_agent.policy.privacy import budget
-from federation.api import dataset_privacy, reasons
+from federation.api.owner_rules import dataset_privacy
+from federation.api.statuses import reasons
 from federation.runtime import interface
 from federation.system import backoff, tasks
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

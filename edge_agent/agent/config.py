@@ -12,9 +12,10 @@ from typing import Annotated, Literal
 import pydantic
 
 from edge_agent.client import config as client_config
-from federation.api import meta, package_indexes
+from federation.api import meta
+from federation.api.fields import package_indexes
 from federation.api.text import typing_slips
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 DEFAULT_NAMESPACE = "hanse"
 DEFAULT_KEPT_STATE_DAYS = 14.0

@@ -21,7 +21,7 @@ import pydantic
 
 from edge_agent.agent import backends, events, hub_access
 from edge_agent.agent import config as configs
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.api.text import typing_slips
 from federation.runtime import processes
 from federation.system import backoff, failpoints, tasks, version
@@ -40,7 +40,8 @@ from federation.trust import (
     rotation,
 )
 from federation.trust import identity as identities
-from federation.wire import assignments, denials, hanse_pb2, hanse_pb2_grpc
+from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

@@ -14,9 +14,9 @@ from edge_agent.agent.gate_control import revisions
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.policy import combining, decision, idle_clients
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

@@ -7,8 +7,8 @@ from collections.abc import Mapping
 
 from edge_agent.gate import observations
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.wire import assignments
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

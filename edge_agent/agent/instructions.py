@@ -5,8 +5,8 @@ from __future__ import annotations
 import dataclasses
 
 from edge_agent.policy import decision as policy
-from federation.wire import assignments
-from federation.wire.assignment_states import AssignmentState
+from federation.wire.messages import assignments
+from federation.wire.messages.assignment_states import AssignmentState
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -26,8 +26,9 @@ from federation.telemetry import logs
 from federation.trust import bundle, following, pinning
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
-from federation.wire import denials, hanse_pb2, hanse_pb2_grpc, keepalive, limits
+from federation.wire import denials, hanse_pb2, hanse_pb2_grpc, limits
 from federation.wire.bandwidth import throttling
+from federation.wire.network import keepalive
 
 _log = logs.get_logger(__name__)
 

@@ -10,10 +10,11 @@ from edge_agent.agent import backends, client_supervisor, lifecycle
 from edge_agent.agent import decider as deciders
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import decision, reviews, rules
-from federation.api import approvals, meta
+from federation.api import meta
 from federation.api.dataset import MOST_LISTED_TRAININGS, ClientUse
+from federation.api.owner_rules import approvals
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

@@ -31,7 +31,7 @@ def main() -> None:
     tls.require()  # before flwr, which imports grpc
 
     from edge_agent.client import config
-    from federation.api import reasons
+    from federation.api.statuses import reasons
     from federation.flower import compatibility
     from federation.runtime import interface
 

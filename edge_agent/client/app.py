@@ -18,35 +18,24 @@ from collections.abc import Callable
 from flwr.app import Message
 from flwr.clientapp import ClientApp
 
-from edge_agent.client import (
-    app_output,
-    device_errors,
-    error_texts,
-    garbage,
-    hangs,
-    kept_models,
-    link,
-    loading,
-    message_handler,
-    network,
-    reply_check,
-    results,
-    saved_state,
-    shutdown,
-    startup,
-    worker,
-)
+from edge_agent import gpu_check
 from edge_agent.client import config as client_config
+from edge_agent.client import loading, message_handler, network, shutdown, startup, worker
+from edge_agent.client.connection import app_output, link
+from edge_agent.client.health import device_errors, garbage, hangs
+from edge_agent.client.local_results import kept_models, results
 from edge_agent.client.ranks import app_launchers, group
+from edge_agent.client.replies import error_texts, reply_check
 from edge_agent.client.scripts import restarts
-from federation.api import reasons
+from edge_agent.client.state import saved_state
+from federation.api.statuses import reasons
 from federation.flower import host, older_clients, randomness, scripts
 from federation.flower import messages as flower_messages
-from federation.runtime import gpu_check, interface
+from federation.runtime import interface
 from federation.system import failpoints
 from federation.telemetry import logs
 from federation.trust import credentials, tls
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 log = logs.get_logger(__name__)
 

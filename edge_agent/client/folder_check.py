@@ -11,7 +11,7 @@ import pathlib
 import sys
 from collections.abc import Sequence
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.runtime import interface
 
 _MESSAGE = (

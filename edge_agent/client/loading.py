@@ -13,7 +13,7 @@ import sys
 from flwr.clientapp import ClientApp
 
 from edge_agent.client import config as client_config
-from federation.api import failures
+from federation.api.statuses import failures
 from federation.apps import bundle, data_links, declared_records, environment, owner_settings, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors

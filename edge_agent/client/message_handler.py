@@ -13,12 +13,15 @@ from collections.abc import Callable, Iterable
 
 from flwr.app import Message, RecordDict
 
-from edge_agent.client import error_texts, rounding, saved_generators, saved_state, worker
+from edge_agent.client import worker
+from edge_agent.client.replies import error_texts, rounding
+from edge_agent.client.state import saved_generators, saved_state
 from federation.flower import messages as flower_messages
 from federation.system import failpoints
 from federation.telemetry import logs
-from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
+from federation.wire.streams import outbox
 
 log = logs.get_logger(__name__)
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 
 from federation.telemetry import logs
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 log = logs.get_logger(__name__)
 

@@ -15,9 +15,10 @@ import pathlib
 import sys
 from collections.abc import Sequence
 
+from edge_agent import gpu_check
 from edge_agent.client import folder_check, network
-from federation.api import reasons
-from federation.runtime import gpu_check, interface
+from federation.api.statuses import reasons
+from federation.runtime import interface
 from federation.telemetry import logs
 
 

@@ -10,24 +10,18 @@ from collections.abc import Iterator
 from flwr.app import RecordDict
 from flwr.clientapp import ClientApp
 
-from edge_agent.client import (
-    app_copy,
-    app_generators,
-    app_output,
-    directory_sync,
-    loading,
-    saved_generators,
-    saved_state,
-)
 from edge_agent.client import config as client_config
+from edge_agent.client import loading
+from edge_agent.client.connection import app_output
 from edge_agent.client.ranks import channel, group
 from edge_agent.client.scripts import files, rehearsal, variables
-from federation.api import reasons
+from edge_agent.client.state import app_copy, app_generators, directory_sync, saved_generators, saved_state
+from federation.api.statuses import reasons
 from federation.apps import errors as app_errors
 from federation.flower import host, scripts
 from federation.system import durable
 from federation.telemetry import logs
-from federation.wire import state_marks
+from federation.wire.messages import state_marks
 
 log = logs.get_logger(__name__)
 

@@ -16,7 +16,7 @@ from edge_agent.fetch import disk, storage
 from federation.runtime import interface
 from federation.system import hardening, parent_death, parser_lock
 from federation.telemetry import logs
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 _log = logs.get_logger(__name__)
 

@@ -16,7 +16,7 @@ from typing import Any
 
 from federation.models import object_stores
 from federation.system import strict_paths
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 PIECE_BYTES = 8 * 1024 * 1024
 """The most bytes per request, so that fetching a large object needs no request that lasts for hours."""

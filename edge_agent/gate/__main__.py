@@ -21,7 +21,7 @@ from federation.api.text import settings_files
 from federation.system import allocator, hardening, parent_death, parser_lock, tasks
 from federation.telemetry import logs
 from federation.trust import tls
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 _log = logs.get_logger("edge_agent.gate")
 

@@ -10,6 +10,7 @@ import functools
 import pathlib
 from collections.abc import AsyncIterator, Callable
 
+from edge_agent.audit import writer
 from edge_agent.gate import (
     activity,
     attestation,
@@ -25,9 +26,8 @@ from edge_agent.gate import (
     upstream,
 )
 from edge_agent.gate import config as configs
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.attestation import snp
-from federation.audit import writer
 from federation.system import durable, strict_paths, tasks
 from federation.telemetry import logs
 from federation.trust import credentials

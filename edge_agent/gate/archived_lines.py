@@ -11,8 +11,9 @@ import json
 import pathlib
 import sys
 
+from edge_agent.audit import writer
 from edge_agent.gate import config as configs
-from federation.audit import events, writer
+from federation.audit import events
 
 if __name__ == "__main__":
     answer: dict[str, object]

@@ -16,17 +16,18 @@ from collections.abc import Iterator
 
 import grpc.aio
 
+from edge_agent.audit import writer
 from edge_agent.gate import config as configs
-from edge_agent.gate import holds, routes
-from federation import gate_key
-from federation.api.cluster_reasons import ClusterReason
+from edge_agent.gate import gate_key, holds, routes
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.api.text import untrusted_text
 from federation.attestation import evidence, guest_policy, snp
-from federation.audit import events, writer
+from federation.audit import events
 from federation.masks import keys
 from federation.system import durable, strict_paths
-from federation.wire import denials, exchange_call
+from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
+from federation.wire.streams import exchange_call
 
 EVIDENCE_SECONDS = 120.0
 """A guest answers its gates one by one, and may have to ask AMD for its chip's certificate first."""

@@ -6,7 +6,8 @@ import contextlib
 import dataclasses
 import pathlib
 
-from federation.audit import events, writer
+from edge_agent.audit import writer
+from federation.audit import events
 from federation.system import durable
 
 REASON = "DataChanged"

@@ -19,7 +19,7 @@ from typing import NamedTuple
 import pydantic
 
 from edge_agent.gate import holds, routes
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.system import durable
 from federation.telemetry import logs
 

@@ -14,7 +14,7 @@ import pathlib
 import pydantic
 
 from edge_agent.gate import routes
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.system import durable
 from federation.telemetry import logs
 

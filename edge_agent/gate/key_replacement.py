@@ -13,11 +13,11 @@ import pathlib
 import sys
 from collections.abc import Collection
 
+from edge_agent.audit import writer
 from edge_agent.gate import config as configs
-from edge_agent.gate import routes
-from federation import gate_key
+from edge_agent.gate import gate_key, routes
 from federation.api import sentences
-from federation.audit import events, writer
+from federation.audit import events
 
 
 def replace(config: configs.GateConfig, purposes: Collection[str]) -> dict[str, str]:

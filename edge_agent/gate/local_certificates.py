@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from federation.trust import certificates, directory, keys
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 SERVER_NAME = addresses.GATE_SERVER_NAME
 

@@ -10,8 +10,8 @@ import datetime as dt
 from collections.abc import Sequence
 
 from edge_agent.gate import routes
-from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import frames
 
 SHARE = 20
 """The lines of one route take at most this fraction of `limits.egressBytesPerDay`."""

@@ -12,7 +12,7 @@ from google.protobuf import message as protobuf_message
 from edge_agent.gate import upstream
 from federation.system import backoff
 from federation.telemetry import logs
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 _log = logs.get_logger(__name__)
 

@@ -16,7 +16,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from edge_agent.policy.privacy import budget
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.policy.aggregators import Demand
 from federation.policy.members import Masks
 from federation.system import durable

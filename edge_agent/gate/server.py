@@ -12,7 +12,8 @@ import grpc.aio
 from edge_agent.gate import local_certificates, sessions
 from federation.telemetry import logs
 from federation.trust import credentials
-from federation.wire import denials, keepalive, limits
+from federation.wire import denials, limits
+from federation.wire.network import keepalive
 
 _log = logs.get_logger(__name__)
 

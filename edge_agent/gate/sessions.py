@@ -10,9 +10,9 @@ from typing import Protocol
 
 import grpc.aio
 
+from edge_agent.audit import writer
 from edge_agent.gate import activity as activities
 from edge_agent.gate import egress, holds, routes, upstream
-from federation.audit import writer
 from federation.trust import calls
 from federation.wire.bandwidth import rates
 

@@ -26,10 +26,13 @@ from collections.abc import Sequence
 import pydantic
 from google.protobuf import message as protobuf_message
 
+from edge_agent.audit import writer
 from edge_agent.gate import data_changes, routes
-from federation.audit import events, writer
-from federation.wire import codec, frames, limits, outbox, transfers
+from federation.audit import events
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import outbox, transfers
 
 _NOTE_NAME = "stream.json"
 _REMEMBERED_MESSAGES = 16

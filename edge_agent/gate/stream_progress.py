@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from edge_agent.gate import activity, stream_audit
-from federation.wire import frames, limits, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import frames
+from federation.wire.streams import outbox
 
 
 class StreamProgress:

@@ -14,14 +14,16 @@ from collections.abc import Sequence
 import grpc.aio
 from google.protobuf import message as protobuf_message
 
+from edge_agent.audit import writer
 from edge_agent.gate import holds, output_limit, sessions, standby, stream_audit, stream_progress
-from federation.audit import writer
 from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import calls
-from federation.wire import codec, denials, frames, limits, transfers
+from federation.wire import denials, limits
 from federation.wire import hanse_pb2 as pb
 from federation.wire.bandwidth import announcement
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import transfers
 
 _log = logs.get_logger(__name__)
 

@@ -18,12 +18,13 @@ import grpc.aio
 
 from edge_agent.gate import attestation, holds, routes
 from edge_agent.gate import config as configs
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.attestation import snp
 from federation.telemetry import logs
 from federation.trust import calls, connection_errors, credentials, directory, name_filters
-from federation.wire import addresses, cloud_metadata, exchange_call, name_resolution, proxies
 from federation.wire.bandwidth import rates
+from federation.wire.network import addresses, cloud_metadata, name_resolution, proxies
+from federation.wire.streams import exchange_call
 
 _log = logs.get_logger(__name__)
 

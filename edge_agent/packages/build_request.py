@@ -11,7 +11,7 @@ import pathlib
 
 import pydantic
 
-from federation.api import package_indexes
+from federation.api.fields import package_indexes
 from federation.wire.bandwidth import throttling
 
 BUILT = "Built"

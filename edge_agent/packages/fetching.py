@@ -11,7 +11,8 @@ from collections.abc import Callable, Sequence
 from typing import BinaryIO
 
 from edge_agent.packages import build_request
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.system import durable

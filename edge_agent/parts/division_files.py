@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pydantic
 
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 MAXIMUM_TEXT_CHARACTERS = 900
 """A summary must fit into the termination message of a pod."""

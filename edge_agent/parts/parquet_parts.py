@@ -28,7 +28,7 @@ import pydantic
 
 from edge_agent.parts import parquet_rows, persons, table_parts
 from federation.analytics.reader import table_formats
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 _UNNAMED_INDEX = "__index_level_"
 

@@ -24,7 +24,8 @@ from edge_agent.parts import (
     trainer_keys,
 )
 from federation.analytics.reader import table_files
-from federation.api import dataset_privacy, sentences
+from federation.api import sentences
+from federation.api.owner_rules import dataset_privacy
 from federation.system import durable, strict_paths
 
 _LITTER = frozenset({"lost+found", "Thumbs.db", "desktop.ini", "__MACOSX", "_SUCCESS"})

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from edge_agent.parts import persons, table_parts, text_records
 from edge_agent.parts.text_records import Record, TextFile
 from federation.analytics.reader import notation
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 SAMPLED_ROWS = 1000
 

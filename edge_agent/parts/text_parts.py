@@ -17,7 +17,7 @@ from pathlib import Path
 
 from edge_agent.parts import persons, table_parts, text_headers, text_records
 from federation.analytics.reader import notation, table_formats
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 _TOTALS = frozenset(
     {"total", "totals", "grand total", "sum", "summe", "gesamt"}

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import release_words, sentences
+from federation.api import sentences
+from federation.api.owner_rules import release_words
 
 _MODEL = "Even an honest model can reveal something about an individual. Only a private dataset limits that."
 _CODE = "the app's code and its packages"

@@ -7,8 +7,8 @@ declared file by hash. `federation.apps.hidden_code` refuses other code in an ap
 limits the packages that nobody vouches for. A rule with digests or signers also refuses each other part that
 names code, unless the rule names that too. It leaves the settings to the hub, unless it has `runConfig`.
 
-Each field of an assignment declares its term, or why it needs none (`federation.wire.assignments`). Each
-field of a served model is in `PARTS` or in `HARMLESS`.
+Each field of an assignment declares its term, or why it needs none (`federation.wire.messages.assignments`).
+Each field of a served model is in `PARTS` or in `HARMLESS`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from federation.api import approvals
+from federation.api.owner_rules import approvals
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

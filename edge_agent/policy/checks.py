@@ -15,7 +15,10 @@ from edge_agent.policy import (
 )
 from edge_agent.policy.decision import Request, Use
 from edge_agent.policy.findings import Check, Finding, quote, quote_choices
-from federation.api import app_packages, gpus, meta, reasons, sentences
+from federation.api import meta, sentences
+from federation.api.fields import gpus
+from federation.api.owner_rules import app_packages
+from federation.api.statuses import reasons
 
 _Reason = reasons.ClusterReason
 _ASK_FOR_MORE = "ask the edge's owner to raise the limit"

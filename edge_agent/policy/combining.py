@@ -37,9 +37,10 @@ from edge_agent.policy import (
 )
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use, Waiting
 from edge_agent.policy.findings import name_rule, quote_training
-from federation.api import approvals, reasons
 from federation.api import policy as api
 from federation.api import training as training_api
+from federation.api.owner_rules import approvals
+from federation.api.statuses import reasons
 
 _Reason = reasons.ClusterReason
 

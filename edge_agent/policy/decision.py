@@ -13,11 +13,13 @@ from edge_agent.policy import (
     behaviour,
 )
 from edge_agent.policy.privacy import budget
-from federation.api import app_packages, approvals, dataset_privacy, queues, reasons
-from federation.api import release as release_api
+from federation.api.fields import queues
+from federation.api.owner_rules import app_packages, approvals, dataset_privacy
+from federation.api.owner_rules import release as release_api
+from federation.api.statuses import reasons
 from federation.apps import signatures
 from federation.policy import aggregators, members, rule_losses
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 Use = approvals.Use
 

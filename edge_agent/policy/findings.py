@@ -10,7 +10,7 @@ from edge_agent.policy import (
     rules,
 )
 from edge_agent.policy.decision import Request
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

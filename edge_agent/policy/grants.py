@@ -15,8 +15,9 @@ from edge_agent.policy import (
 )
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use
 from edge_agent.policy.findings import name_rule, quote
-from federation.api import meta, reasons
+from federation.api import meta
 from federation.api import training as training_api
+from federation.api.statuses import reasons
 from federation.policy import aggregators, members
 
 _Reason = reasons.ClusterReason

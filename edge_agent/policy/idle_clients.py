@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from edge_agent.policy import rules
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 FIELD = "spec.client.stopAfterIdleSeconds"
 

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from edge_agent.policy import sources
-from federation.api import conditions, dataset, reasons
+from federation.api import dataset
+from federation.api.statuses import conditions, reasons
 
 REMEDY = "give each dataset its own folder or volume, unless you intend this"
 

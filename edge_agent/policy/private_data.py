@@ -10,7 +10,9 @@ from collections.abc import Mapping
 from edge_agent.policy import decision, sources
 from edge_agent.policy.findings import name_rule, quote
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import comparisons, dataset, dataset_privacy, reasons, release
+from federation.api import dataset
+from federation.api.owner_rules import comparisons, dataset_privacy, release
+from federation.api.statuses import reasons
 
 DEFAULT_CLIP_NORM = 0.1
 MINIMUM_EPSILON = 0.01

@@ -17,8 +17,9 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 from edge_agent.policy import answers, combining, decision, private_data, rules, verdicts
 from edge_agent.policy.privacy import budget
-from federation.api import approvals, dataset, gate_terms, release_words, sentences
+from federation.api import dataset, gate_terms, sentences
 from federation.api import policy as api
+from federation.api.owner_rules import approvals, release_words
 from federation.apps import owner_settings, signatures
 from federation.policy import members
 

@@ -12,9 +12,11 @@ import re
 import zoneinfo
 from collections.abc import Iterable, Iterator, Mapping
 
-from federation.api import approvals, meta, queues
+from federation.api import meta
 from federation.api import policy as api
-from federation.api import release as release_api
+from federation.api.fields import queues
+from federation.api.owner_rules import approvals
+from federation.api.owner_rules import release as release_api
 
 DAYS = ("Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun")
 _DAY_MINUTES = 24 * 60

@@ -19,8 +19,9 @@ from edge_agent.policy.findings import (
     quote_choices,
     quote_training,
 )
-from federation.api import images, reasons
 from federation.api import policy as api
+from federation.api.owner_rules import images
+from federation.api.statuses import reasons
 from federation.api.text import globs
 from federation.apps import signatures
 

@@ -11,9 +11,10 @@ from collections.abc import Sequence
 
 from edge_agent.policy import rules
 from edge_agent.policy.privacy import budget
-from federation.api import cluster, release_words, sentences
+from federation.api import cluster, sentences
 from federation.api import policy as api
-from federation.api import release as release_api
+from federation.api.owner_rules import release as release_api
+from federation.api.owner_rules import release_words
 
 
 def describe_rules(

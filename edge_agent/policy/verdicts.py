@@ -14,7 +14,8 @@ from edge_agent.policy import (
     rules,
 )
 from edge_agent.policy.decision import Request, Use
-from federation.api import approvals, comparisons, reasons
+from federation.api.owner_rules import approvals, comparisons
+from federation.api.statuses import reasons
 
 _Reason = reasons.ClusterReason
 

@@ -13,5 +13,5 @@ It is below `federation`, because a package at the top level would hide one more
 - `histograms` answers `hanse datasets compare`, and `case_facts` gives it rows for files that are no tables.
 
 The apps themselves are in `simulations/templates`, and what the commands do with tables is in
-`hanse.analytics`. Start reading in `reading`.
+`hanse.apps.analytics`. Start reading in `reading`.
 """

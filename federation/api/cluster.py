@@ -10,8 +10,9 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field, ValidationError
 
-from federation.api import meta, reasons
+from federation.api import meta
 from federation.api.meta import ApiModel, Change, Doc, StatusModel
+from federation.api.statuses import reasons
 
 DEFAULT_MAXIMUM_TRAININGS = 10
 DEFAULT_MAXIMUM_WAITING = 10

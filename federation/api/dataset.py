@@ -8,8 +8,9 @@ from typing import Annotated, Literal
 
 from pydantic import AfterValidator, Field
 
-from federation.api import dataset_privacy, meta
+from federation.api import meta
 from federation.api.meta import ApiModel, Change, Doc
+from federation.api.owner_rules import dataset_privacy
 
 MOUNT_PATH_TEXT = "$(MOUNT_PATH)"  # in strings of nodeConfig; the edge replaces it by the mount path
 

@@ -17,7 +17,7 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from federation.api import checking, meta, resources, validation
+from federation.api import meta, resources
 from federation.api.errors import (
     InvalidManifest,
     ManifestError,
@@ -26,6 +26,7 @@ from federation.api.errors import (
     UnsupportedKustomization,
     Violation,
 )
+from federation.api.schemas import checking, validation
 from federation.api.text import saved_text, yaml_text
 
 MAXIMUM_FILE_BYTES = 8 * 2**20  # far above any manifest; limits memory if the file name is wrong

@@ -12,11 +12,12 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import approvals, dataset_privacy, gate_terms, meta
+from federation.api import gate_terms, meta
+from federation.api.fields.queues import Queue
 from federation.api.gate_terms import AGGREGATORS, KNOWN_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule
-from federation.api.queues import Queue
-from federation.api.release import Release
+from federation.api.owner_rules import approvals, dataset_privacy
+from federation.api.owner_rules.release import Release
 
 _DAY = "(Mon|Tue|Wed|Thu|Fri|Sat|Sun)"
 _DAYS = f"{_DAY}(-{_DAY})?"

@@ -8,9 +8,10 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
-from federation.api import meta, metric_directions, model_urls, training
+from federation.api import meta, training
+from federation.api.fields import metric_directions, model_urls
 from federation.api.meta import ApiModel, Change, Doc, Rule
-from federation.api.reasons import Abstention, ServingState, Verdict
+from federation.api.statuses.reasons import Abstention, ServingState, Verdict
 
 _ANY = Change.ANY_TIME
 

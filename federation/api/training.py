@@ -13,12 +13,14 @@ from typing import Annotated, Any, Literal
 
 from pydantic import ConfigDict, Field, ValidationError
 
-from federation.api import meta, model_urls, older_statuses
+from federation.api import meta
+from federation.api.fields import model_urls
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
-from federation.api.reasons import ClusterState, TrainingPhase
-from federation.api.training_ending import Ending
-from federation.api.training_privacy import TrainingPrivacyStatus
+from federation.api.statuses import older_statuses
+from federation.api.statuses.reasons import ClusterState, TrainingPhase
+from federation.api.statuses.training_ending import Ending
+from federation.api.statuses.training_privacy import TrainingPrivacyStatus
 
 MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far below etcd's 1.5 MiB
 SHOWN_TRANSFERS = 100  # the most entries of status.clusters with a transfer

@@ -2,7 +2,7 @@
 
 The app runs from a copy, below many frames of Hanse and Flower. Its author knows neither. So a traceback
 begins at the app's first frame, and the app's files are relative to its directory. All other files keep their
-absolute paths, by which `federation.api.failures` tells them apart.
+absolute paths, by which `federation.api.statuses.failures` tells them apart.
 """
 
 from __future__ import annotations
@@ -17,7 +17,8 @@ import tokenize
 import traceback
 from pathlib import Path
 
-from federation.api import failures, sentences
+from federation.api import sentences
+from federation.api.statuses import failures
 from federation.apps import errors
 
 MAXIMUM_LINES = 16

@@ -21,7 +21,7 @@ import numpy.typing as npt
 from flwr.app import Array
 
 from federation.system import operating_system
-from federation.wire import codec, npy
+from federation.wire.encoding import codec, npy
 
 SPOOL_FROM_BYTES = 8 * 1024 * 1024
 """Smaller models stay in memory, because a few of them need less than a round needs for other things."""

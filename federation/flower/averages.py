@@ -25,7 +25,7 @@ from flwr.serverapp.strategy import strategy_utils
 from federation.flower import arrays as flower_arrays
 from federation.flower import serialising
 from federation.system import durable, operating_system
-from federation.wire import codec, digests, npy
+from federation.wire.encoding import codec, digests, npy
 
 BLOCK_BYTES: Final = 1024 * 1024
 """A block of one update, one of the average and one of their product fit into a core's cache together."""

@@ -31,7 +31,7 @@ from federation.flower import (
     watch,
 )
 from federation.flower.internals import Check
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 _RUN_ID: Final = 7
 _NODES: Final = (2, 3, 5)

@@ -31,7 +31,8 @@ from flwr.supercore.object_ref import load_app
 from flwr.supercore.run import Run as Run
 from flwr.supercore.task_identity import TaskIdentity
 
-from federation.api import failures, sentences
+from federation.api import sentences
+from federation.api.statuses import failures
 from federation.apps import config as app_config
 from federation.apps import errors, flower_versions, tracebacks
 from federation.apps import scripts as app_scripts

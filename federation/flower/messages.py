@@ -18,9 +18,9 @@ from flwr.common.constant import ErrorCode, MessageTypeLegacy
 from flwr.compat.common import recorddict_compat
 
 from federation.flower import arrays as flower_arrays
-from federation.wire import codec, digests, npy, payloads
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec, digests, npy, payloads
 
 BLOB_SERIALIZATION = "bytes"
 """The serialisation of a long byte string that is sent like an array."""

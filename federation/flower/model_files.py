@@ -21,7 +21,7 @@ from flwr.app import Array, ArrayRecord
 
 from federation.flower import arrays as flower_arrays
 from federation.models import stored_models
-from federation.wire import npy, payloads
+from federation.wire.encoding import npy, payloads
 
 _HASH_BLOCK_BYTES = 1 << 20
 

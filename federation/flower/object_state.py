@@ -29,7 +29,7 @@ from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 from federation.flower import arrays as flower_arrays
 from federation.flower import further_kinds, generators, torch_state
 from federation.flower import messages as flower_messages
-from federation.wire import codec, digests, npy
+from federation.wire.encoding import codec, digests, npy
 
 MAXIMUM_OBJECTS = 100_000
 """The most objects of one strategy that are examined. A strategy with more contains a dataset, and examining

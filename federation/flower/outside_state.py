@@ -23,7 +23,7 @@ from flwr.serverapp import ServerApp
 
 from federation.flower import arrays as flower_arrays
 from federation.flower import messages, object_state, torch_state, watch
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 MAXIMUM_BYTES = 64 * 1024 * 1024
 """The default for the most bytes that are checked in one variable, which takes less than a tenth of a second.

@@ -16,7 +16,7 @@ import numpy.typing as npt
 from flwr.app import Array, ArrayRecord
 
 from federation.system import large_bytes
-from federation.wire import npy
+from federation.wire.encoding import npy
 
 _NUMBERS: Final = "biufc"
 

@@ -33,7 +33,7 @@ from flwr.serverapp.strategy import Result, Strategy
 
 from federation.api import gate_terms
 from federation.flower import checkpoints, kept_rounds, method_calls
-from federation.wire import npy
+from federation.wire.encoding import npy
 
 Metrics = Mapping[str, Any]
 

@@ -22,7 +22,7 @@ import numpy.typing as npt
 from cryptography.hazmat.primitives.ciphers import Cipher, algorithms, modes
 
 from federation.masks import keys, messages
-from federation.wire import codec, npy
+from federation.wire.encoding import codec, npy
 
 Values = npt.NDArray[Any]
 Source = codec.Buffer | codec.ByteSource

@@ -1,7 +1,6 @@
-"""What a training produces: its model, its metrics, its history and its status.
+"""The format of a stored model, which the hub writes and which hub and edges serve.
 
-`model_store` saves and fetches models, on a disk or in `object_stores`. `stored_models` reads a model's
-directory, with `tensor_files` for its arrays and `older_cards` for a card of an earlier release.
-`round_history` has the record of each round, and `training_status` reads a training's status. `data_use` has
-the columns and files that an app says it has used.
+`stored_models` reads a model's directory: `tensor_files` for its arrays, `cards` and `older_cards` for its
+card, and `round_history` for the record of each round. `data_use` has the columns and files that an app says
+it has used. `object_stores` opens S3-compatible storage. The hub's store of models is `coordinator.models`.
 """

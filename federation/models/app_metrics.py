@@ -14,7 +14,8 @@ import re
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from federation.api import metric_directions, sentences
+from federation.api import sentences
+from federation.api.fields import metric_directions
 
 MAXIMUM_METRICS: Final = 4000
 MAXIMUM_LIST_NUMBERS: Final = 20_000

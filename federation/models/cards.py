@@ -69,7 +69,7 @@ class Card(TypedDict, total=False):
     arrays: see `model_files.describe`. array_names: their order in the app, which JSON objects do not keep.
     files: the files that the ServerApp wrote, with their sizes. They are beside the card in one archive.
     uid: the training's uid, which distinguishes trainings with the same name.
-    configuration: what the run consisted of, see federation/apps/run_record.py.
+    configuration: what the run consisted of, see coordinator/models/run_record.py.
     parent: empty if the training started with the app's own model.
     kept_metrics: that round's metrics by phase, as in rounds.jsonl: with lists and each cluster's evaluation.
     metrics_left_out: a sentence about metrics that the history lacks.

@@ -6,7 +6,8 @@ import dataclasses
 import re
 from collections.abc import Mapping
 
-from federation.api import gate_terms, release
+from federation.api import gate_terms
+from federation.api.owner_rules import release
 
 _KEY = re.compile(r"sha256:[0-9a-f]{64}")
 

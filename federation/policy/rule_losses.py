@@ -10,9 +10,9 @@ import dataclasses
 import enum
 from collections.abc import Iterable
 
-from federation.api import release as api
 from federation.api import sentences
-from federation.wire import assignments
+from federation.api.owner_rules import release as api
+from federation.wire.messages import assignments
 
 
 class Loss(enum.StrEnum):

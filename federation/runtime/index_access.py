@@ -5,7 +5,7 @@ from __future__ import annotations
 import pathlib
 from collections.abc import Sequence
 
-from federation.api import package_indexes
+from federation.api.fields import package_indexes
 from federation.runtime import interface
 
 SECRETS = pathlib.Path("/hanse/indexes")

@@ -195,7 +195,7 @@ class Pod:
         workload's own `environment` takes precedence.
     restarts_in_place: how often a program that was killed (SIGKILL) restarts in the same pod, with the same
         volumes. A program that ran out of memory or ended by itself is not restarted.
-    queue_labels: Kueue's labels for its Job, see `federation.api.queues`. Without Kueue they have no effect.
+    queue_labels: Kueue's labels for its Job (`federation.api.fields.queues`). Only Kueue reads them.
     reserved_pods: above 0, the workload runs nothing and only holds the quota of this many such pods. It is
         started while it has that quota. This needs Kueue.
     """

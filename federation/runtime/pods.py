@@ -17,10 +17,11 @@ import pathlib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from federation.api import gpus, meta
+from federation.api import meta
+from federation.api.fields import gpus
 from federation.runtime import interface, pod_defaults, pod_states, queued_jobs
 from federation.system import library_settings
-from federation.wire import cloud_metadata
+from federation.wire.network import cloud_metadata
 
 Object = dict[str, Any]
 

@@ -9,7 +9,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import conditions, queues, sentences
+from federation.api import sentences
+from federation.api.fields import queues
+from federation.api.statuses import conditions
 from federation.api.text import untrusted_text
 from federation.kube import kinds
 from federation.runtime import interface, pod_states

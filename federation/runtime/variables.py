@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from federation.apps import breakpoints
 from federation.apps import environment as app_environment
 from federation.system import failpoints, library_settings, paused_clock
-from federation.wire import proxies
+from federation.wire.network import proxies
 
 INHERITED_ENVIRONMENT = (
     "PATH",

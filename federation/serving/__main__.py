@@ -24,7 +24,7 @@ from federation.runtime import interface
 from federation.serving import client_certificates, predictors, server, server_objects, steps, stopping
 from federation.system import hardening, parent_death, scratch, tasks
 from federation.telemetry import logs
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 _FAULTS = (
     stored_models.ModelUnreadable,

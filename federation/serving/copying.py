@@ -34,7 +34,7 @@ from federation.runtime import interface
 from federation.serving import copy_credentials, model_sources
 from federation.system import durable, parent_death
 from federation.telemetry import logs
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 _log = logs.get_logger(__name__)
 

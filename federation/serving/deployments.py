@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterable, Sequence
 
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.kube import client, errors, stores
 from federation.runtime import pods
 from federation.serving import copy_credentials, server_objects

@@ -19,11 +19,12 @@ import pathlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import conditions, meta
+from federation.api import meta
+from federation.api.statuses import conditions
 from federation.apps import layout
 from federation.runtime import interface, pod_states, pods
 from federation.serving import server_objects
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 Object = dict[str, Any]
 

@@ -10,7 +10,8 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Callable, Mapping, Sequence
 
-from federation.api import conditions, reasons, sentences, server_pods
+from federation.api import sentences
+from federation.api.statuses import conditions, reasons, server_pods
 from federation.kube import client, errors, stores
 from federation.serving import deployments, model_sources, rollouts, server_objects, source_scaling
 from federation.telemetry import logs

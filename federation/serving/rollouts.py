@@ -6,7 +6,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import conditions, service
+from federation.api import service
+from federation.api.statuses import conditions
 
 Object = Mapping[str, Any]
 

@@ -53,7 +53,7 @@ from federation.serving.request_limits import Limits
 from federation.system import durable, scratch, tasks
 from federation.system import version as release
 from federation.telemetry import logs, metrics
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 PROBES = frozenset({"/v2/health/live", "/v2/health/ready"})
 

@@ -11,7 +11,8 @@ import pathlib
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import server_pods, service
+from federation.api import service
+from federation.api.statuses import server_pods
 from federation.runtime import interface, pods
 from federation.serving import stopping
 

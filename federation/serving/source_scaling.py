@@ -6,7 +6,7 @@ import contextlib
 import dataclasses
 from collections.abc import Sequence
 
-from federation.api import conditions, server_pods
+from federation.api.statuses import conditions, server_pods
 from federation.kube import client, errors, stores
 from federation.serving import deployments, model_sources
 

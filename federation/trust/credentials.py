@@ -22,8 +22,9 @@ import structlog
 
 from federation.trust import bundle, certificates, directory, name_filters, tls
 from federation.trust import identity as identities
-from federation.wire import addresses, limits, proxies
+from federation.wire import limits
 from federation.wire.bandwidth import rates, throttling
+from federation.wire.network import addresses, proxies
 
 _log = structlog.get_logger(__name__)
 

@@ -27,8 +27,8 @@ import structlog
 from cryptography import x509
 
 from federation.trust import certificates, connection_errors, outer_tls
-from federation.wire import addresses, proxies, tunnels
 from federation.wire.bandwidth import relay, schedule, throttling
+from federation.wire.network import addresses, proxies, tunnels
 
 _log = structlog.get_logger(__name__)
 

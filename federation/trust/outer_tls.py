@@ -24,7 +24,7 @@ from typing import Final
 import structlog
 
 from federation.system import scratch
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 _log = structlog.get_logger(__name__)
 

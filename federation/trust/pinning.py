@@ -23,8 +23,8 @@ from cryptography import x509
 
 from federation.trust import bundle, certificates, connection_errors, credentials, name_filters, outer_tls
 from federation.trust import identity as identities
-from federation.wire import addresses, proxies, tunnels
 from federation.wire.bandwidth import throttling
+from federation.wire.network import addresses, proxies, tunnels
 
 TIMEOUT_SECONDS = 10.0
 

@@ -18,12 +18,12 @@ import structlog
 from federation.api.training import FederatedTraining
 from federation.system import parser_lock
 from hanse.api import progress
-from hanse.display import log_events
+from hanse.common.display import log_events
+from hanse.common.session import errors, suggestions, time_spans
+from hanse.common.session.errors import Refused
+from hanse.common.session.reporter import Reporter
+from hanse.common.session.session import Session
 from hanse.results import setting_paths
-from hanse.session import errors, suggestions, time_spans
-from hanse.session.errors import Refused
-from hanse.session.reporter import Reporter
-from hanse.session.session import Session
 from hanse.simulation import sweep_settings
 
 PathLike = str | os.PathLike[str]

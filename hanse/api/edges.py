@@ -10,15 +10,16 @@ from typing import Any, Literal
 from federation.audit import events
 from hanse.api import calls
 from hanse.api.tables import Table
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
+from hanse.common.session import time_spans
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.audit import audit_logs, audit_reports, audit_sources, budgets
 from hanse.edge.datasets import reloads, uploads
-from hanse.edge.membership import bandwidth_limits, edge_manifests, joining, leaving
+from hanse.edge.membership import bandwidth_limits, joining, leaving
 from hanse.edge.reviews import approvals, halts, policy_trials, stops
-from hanse.session import time_spans
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import edge_manifests
 
 
 class Edge:

@@ -6,29 +6,22 @@ import datetime as dt
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from coordinator.models.runs import Record
 from federation.api.cluster import Acceptance
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.api.training import FederatedTraining
-from federation.models.runs import Record
 from hanse.api import calls
 from hanse.api.results import Run, Runs, TrainingFailed
 from hanse.api.tables import Table
-from hanse.api_server import kube_api
 from hanse.apps import packing
-from hanse.hub import (
-    clusters,
-    histories,
-    invitations,
-    offers,
-    restarts,
-    retraining,
-    selectors,
-    submission,
-    trainings,
-)
+from hanse.common.api_server import kube_api
+from hanse.common.session import time_spans
+from hanse.common.session.errors import Refused
+from hanse.hub import trainings
+from hanse.hub.administration import clusters, invitations
+from hanse.hub.storage import histories
+from hanse.hub.submitting import offers, restarts, retraining, selectors, submission
 from hanse.results import selection
-from hanse.session import time_spans
-from hanse.session.errors import Refused
 
 
 class Hub:

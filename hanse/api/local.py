@@ -7,18 +7,18 @@ from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Literal
 
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.system import scratch
 from hanse.api import calls, progress
 from hanse.api.results import Run, Runs, TrainingFailed
-from hanse.apps import cpu_index
-from hanse.display import view
-from hanse.partitions import schemes
+from hanse.apps.packages import cpu_index
+from hanse.apps.partitions import schemes
+from hanse.common.display import view
+from hanse.common.session import suggestions
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.projects.scaffolding import projects, study_template, templates, text_template
 from hanse.results import earlier_runs, outcomes, rankings, records, run_finder, run_notes, selection
-from hanse.scaffolding import projects, study_template, templates, text_template
-from hanse.session import suggestions
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 from hanse.simulation import examples, local_run, resuming, summary, sweep_files, sweeps, tracking
 from hanse.simulation.local import checkpoints, repartition, scenario
 

@@ -10,9 +10,9 @@ from typing import Any
 
 from rich.console import Console, RenderableType
 
-from hanse.display import view
-from hanse.session import suggestions
-from hanse.session.reporter import Reporter
+from hanse.common.display import view
+from hanse.common.session import suggestions
+from hanse.common.session.reporter import Reporter
 
 _INTERVAL_SECONDS = 0.25
 """Jupyter drops the output of a cell that sends too many messages."""

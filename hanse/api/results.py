@@ -9,17 +9,18 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from coordinator.models.runs import Record
 from federation.models import app_metrics, round_history, stored_models
-from federation.models.runs import Record
 from federation.system import scratch
 from hanse.api import calls
 from hanse.api.tables import Table
-from hanse.api_server import kube_api
-from hanse.hub import cluster_logs, histories, stored_versions
-from hanse.reports import writing
+from hanse.common.api_server import kube_api
+from hanse.common.session import errors
+from hanse.common.session.errors import Refused
+from hanse.hub import cluster_logs
+from hanse.hub.storage import histories, stored_versions
+from hanse.projects.reports import writing
 from hanse.results import personalization, predictions, rankings, run_finder, run_logs, selection
-from hanse.session import errors
-from hanse.session.errors import Refused
 
 if TYPE_CHECKING:
     from federation.serving import pyfunc
@@ -203,9 +204,6 @@ class Run:
 
     def __getstate__(self) -> dict[str, Any]:
         return vars(self) | {"_predictors": {}}  # they have the app's code
-
-    def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update({"_predictors": {}, **state})  # an earlier release has pickled none
 
     def __repr__(self) -> str:
         metrics = app_metrics.line({name: self.metrics[name] for name in self._record.main_metrics})

@@ -6,9 +6,9 @@ import html
 import importlib
 from typing import Any
 
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session import errors, suggestions
 from hanse.results import model_cards
-from hanse.session import errors, suggestions
 
 _SHOWN_ROWS = 30
 _SHOWN_COLUMNS = 20

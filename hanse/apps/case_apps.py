@@ -20,7 +20,7 @@ import tomli_w
 
 from federation.apps import bundle, config
 from federation.apps import comparison as comparison_app
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
 
 _MODULE: Final = "compare_cases"
 _CLIENT_APP: Final = '''\

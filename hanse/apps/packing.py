@@ -9,27 +9,20 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from federation.api import app_packages, meta, overrides
+from coordinator.models.training_view import KIND
 from federation.api import manifests as api_manifests
+from federation.api import meta
+from federation.api.owner_rules import app_packages
 from federation.api.training import FederatedTraining
 from federation.apps import bundle, lock_summary
 from federation.apps import lock as locks
 from federation.kube import client
-from federation.models.training_view import KIND
-from hanse.apps import (
-    bare_apps,
-    host_conflicts,
-    locking,
-    needs,
-    on_clusters,
-    readiness,
-    server_data,
-    signature_files,
-    stock_images,
-    stray_files,
-)
-from hanse.session.errors import Error, Refused
-from hanse.session.session import Session
+from hanse.apps import on_clusters, overrides, server_data
+from hanse.apps.checks import bare_apps, host_conflicts, readiness, stray_files
+from hanse.apps.packages import locking, needs, stock_images
+from hanse.apps.signatures import signature_files
+from hanse.common.session.errors import Error, Refused
+from hanse.common.session.session import Session
 
 
 @dataclasses.dataclass(frozen=True)

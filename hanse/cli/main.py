@@ -14,7 +14,7 @@ import sys
 from collections.abc import Callable
 from types import FrameType
 
-from hanse.installed import name_clashes, old_processors
+from hanse.common.installed import name_clashes, old_processors
 
 INTERRUPTED = 130
 """The exit status after Ctrl-C or SIGTERM. common/output.py has the same value for the commands."""

@@ -13,12 +13,12 @@ from typing import Concatenate, ParamSpec, Protocol, TypeVar
 
 from federation.api import dataset
 from federation.kube import client, errors
-from hanse.api_server import users
+from hanse.common.api_server import users
+from hanse.common.session.errors import Failed
+from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
 from hanse.edge.audit import audit_sources
 from hanse.edge.reviews import app_reviews
-from hanse.session.errors import Failed
-from hanse.session.session import Session
 
 POLICY, DATASET = "EdgePolicy", "EdgeDataset"
 _TRIES = 5

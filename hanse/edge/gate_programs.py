@@ -11,10 +11,10 @@ from edge_agent.agent.gate_control import gate_process
 from edge_agent.agent.machine import agent_status
 from federation.kube import client, containers
 from federation.system import interpreter
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import machines
 from hanse.edge.membership import join_progress
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 _CONFIGURATION = "/var/lib/hanse-gate/config.json"
 

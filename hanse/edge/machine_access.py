@@ -16,16 +16,18 @@ from pathlib import Path
 from edge_agent.agent.machine import agent_status, disk, owner_rules
 from edge_agent.agent.owner import owner_objects, owner_report
 from edge_agent.policy import overlaps
-from federation.api import conditions, dataset, meta, policy, reasons
+from federation.api import dataset, meta, policy
+from federation.api.statuses import conditions, reasons
 from federation.audit import files as audit_files
 from federation.kube import client
 from federation.system import durable, strict_paths
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import machines
 from hanse.edge.audit import audit_sources
-from hanse.edge.membership import edge_manifests, leaving
+from hanse.edge.membership import leaving
 from hanse.edge.reviews import app_reviews
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import edge_manifests
 
 FAULT = "manifests"
 """The name of the policy that stands for unusable files. As on a cluster, it denies everything."""

@@ -14,8 +14,8 @@ from edge_agent.agent import config as configs
 from edge_agent.agent.machine import agent_status, machine_paths
 from federation.api.text import settings_files
 from federation.trust import credentials
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 
 VARIABLE = "HANSE_MACHINE"
 """Names the directory of an agent that runs in the foreground."""

@@ -14,24 +14,24 @@ import os
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from coordinator.models.training_view import Training
 from edge_agent.agent.owner import owner_report
 from federation.api import sentences
-from federation.api.reasons import ClusterState
+from federation.api.statuses.reasons import ClusterState
 from federation.api.text import yaml_text
 from federation.apps import bundle
 from federation.apps import errors as app_errors
 from federation.audit import files as audit_files
 from federation.kube import client
-from federation.models.training_view import Training
 from federation.system import durable
-from hanse.display import failure_report
+from hanse.common.display import failure_report
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.audit import audit_sources
-from hanse.edge.membership import edge_manifests
 from hanse.edge.reviews import app_reviews
+from hanse.installation import edge_manifests
 from hanse.results import earlier_runs, edge_reports, outcomes
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 
 @dataclasses.dataclass(frozen=True)

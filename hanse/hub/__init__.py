@@ -1,1 +1,5 @@
-"""What users and operators do with a hub: its trainings, models, logs, clusters and tokens."""
+"""What people do with a hub.
+
+`submitting` applies a training, `trainings` follows and controls it, and `storage` fetches its results.
+`administration` has the hub administrator's tasks.
+"""

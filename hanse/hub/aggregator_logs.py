@@ -9,14 +9,14 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable, Sequence
 
+from coordinator.models.training_view import Training
+from coordinator.telemetry import app_lines
 from federation.kube import client, containers, errors
-from federation.models.training_view import Training
 from federation.runtime import pod_states, pods
-from federation.telemetry import app_lines
-from hanse.api_server import kube_api
-from hanse.display import log_lines, view
+from hanse.common.api_server import kube_api
+from hanse.common.display import log_lines, view
+from hanse.common.session.session import Session
 from hanse.hub import trainings
-from hanse.session.session import Session
 
 JOB_LABEL = "batch.kubernetes.io/job-name"
 

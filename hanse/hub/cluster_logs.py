@@ -10,17 +10,16 @@ from __future__ import annotations
 import functools
 from collections.abc import Callable, Sequence
 
+from coordinator.models.training_view import KIND
 from coordinator.operator.storage import previous_logs
+from coordinator.telemetry import app_lines
 from federation.kube import client, errors
-from federation.models.training_view import KIND
 from federation.runtime import pods
-from federation.telemetry import app_lines
-from hanse.api_server import kube_api
-from hanse.edge import client_logs
-from hanse.edge.membership import edge_manifests
+from hanse.common.api_server import client_logs, kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.hub import aggregator_logs, trainings
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import edge_manifests
 
 AGGREGATOR, CLIENT = "aggregator", "client"
 

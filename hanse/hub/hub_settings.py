@@ -8,8 +8,8 @@ from typing import Any
 
 from coordinator.operator import config
 from federation.kube import client, stores
-from hanse.api_server import kube_api
-from hanse.session.errors import Refused
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 
 
 async def read(api: client.Client, namespace: str) -> dict[str, Any]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 import re
 
-from federation.api import images
-from hanse.api_server import kube_api
-from hanse.distribution import image_tags
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
+from federation.api.owner_rules import images
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
+from hanse.installation import image_tags
 
 WAIT_SECONDS = 8.0
 

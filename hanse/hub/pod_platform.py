@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from federation.kube import client, errors
 from federation.runtime import pods
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
 
 
 async def read(api: client.Client, hub_namespace: str) -> pods.Platform:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from federation.api.reasons import TrainingPhase
-from federation.models.training_view import KIND, Training
-from hanse.hub import restarts, trainings
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from coordinator.models.training_view import KIND, Training
+from federation.api.statuses.reasons import TrainingPhase
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.hub import trainings
+from hanse.hub.submitting import restarts
 
 
 class WouldLoseRounds(Refused):

@@ -9,18 +9,19 @@ import difflib
 from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
 from typing import Any
 
-from federation.api import ending_words, reasons
+from coordinator.models import last_copy, training_status
+from coordinator.models.training_view import KIND, Training
+from coordinator.operator.kube import round_history
 from federation.api import training as training_api
-from federation.api.reasons import TrainingPhase
-from federation.kube import errors, object_watch, round_history
-from federation.models import last_copy, training_status
-from federation.models.training_view import KIND, Training
-from hanse.api_server import kube_api
+from federation.api.statuses import ending_words, reasons
+from federation.api.statuses.reasons import TrainingPhase
+from federation.kube import errors, object_watch
 from hanse.apps import on_clusters
-from hanse.display import failure_report, view
+from hanse.common.api_server import kube_api
+from hanse.common.display import failure_report, view
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
 from hanse.results import usage
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
 
 _MOST_CHOICES = 10
 
@@ -125,7 +126,7 @@ def _render_last_message(training: Training) -> str:
 
 def ending(session: Session, training: Training) -> list[str]:
     """Return lines that say how a training ended, and what to do next."""
-    from federation.models.runs import Record  # it imports numpy, which a list of trainings does not need
+    from coordinator.models.runs import Record  # it imports numpy, which a list of trainings does not need
 
     name = training.full_name
     message = failure_report.headline_of(training.status) or _render_last_message(training)

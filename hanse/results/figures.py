@@ -6,10 +6,10 @@ import dataclasses
 from collections.abc import Mapping
 from typing import Any
 
-from federation.api.reasons import ClusterReason, ClusterState
+from coordinator.models.runs import Record
+from federation.api.statuses.reasons import ClusterReason, ClusterState
 from federation.api.training import ClusterStatus
 from federation.models import round_history
-from federation.models.runs import Record
 
 _CONNECTED = frozenset(
     {ClusterState.READY, ClusterState.TRAINING, ClusterState.REPORTED, ClusterState.COMPLETED}

@@ -15,8 +15,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from federation.models import simulation_advice
 from federation.system import durable
+from hanse.results import simulation_advice
 
 FILE = "status.json"
 

@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from coordinator.models import same_clusters
+from coordinator.models.runs import flat
 from federation.api import sentences
-from federation.models import app_metrics, data_use, round_history, same_clusters
+from federation.models import app_metrics, data_use, round_history
 from federation.models.cards import Card, Parent
-from federation.models.runs import flat
-from hanse.display import tables
+from hanse.common.display import tables
 
 DIGITS = 12
 """How much of a digest is shown to people."""

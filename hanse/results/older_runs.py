@@ -1,7 +1,7 @@
 """Migrates the results of a simulation that an earlier release has stored. The files stay as they are.
 
 `earlier_runs.load` applies it, so all other code knows only today's format. Cards and statuses have their own
-migrations, in `federation.models.older_cards` and `federation.api.older_statuses`.
+migrations, in `federation.models.older_cards` and `federation.api.statuses.older_statuses`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ import uuid
 from collections.abc import Callable
 from typing import Any
 
-from federation.api import ending_words, meta, older_wording
+from federation.api import meta
+from federation.api.statuses import ending_words, older_wording
 
 Document = dict[str, Any]
 

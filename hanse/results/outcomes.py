@@ -21,19 +21,20 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any
 
+from coordinator.models import runs, training_status
 from federation.api import sentences
 from federation.api import training as training_api
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle, pretrained_files, written_files
 from federation.audit import files as audit_files
-from federation.models import cards, round_history, runs, stored_models, training_status
+from federation.models import cards, round_history, stored_models
 from federation.runtime import processes
 from federation.system import durable
 from federation.telemetry import log_reasons
 from federation.telemetry.log_reasons import LogReason
-from hanse.display import json_text
+from hanse.common.display import json_text
+from hanse.common.session.errors import SimulationError
 from hanse.results import live_status, run_notes
-from hanse.session.errors import SimulationError
 
 MODEL_FILE = stored_models.MODEL
 CARD_FILE = stored_models.CARD
@@ -73,7 +74,7 @@ class Outcome:
     results: str = ""
     training: str = ""
     configuration: dict[str, Any] = field(default_factory=dict)
-    """What the run consisted of, see federation/apps/run_record.py. The model card contains the same."""
+    """What the run consisted of, see coordinator/models/run_record.py. The model card contains the same."""
 
     tracking: dict[str, Any] = field(default_factory=dict)
     """With `--track`: `url` of the run in the tracker, and `message` if something is missing there."""

@@ -10,8 +10,8 @@ from pathlib import Path
 from federation.apps import bundle
 from federation.apps import config as app_config
 from federation.models import stored_models
+from hanse.common.session.errors import Refused
 from hanse.results import earlier_runs, outcomes
-from hanse.session.errors import Refused
 
 CHOOSE = (
     f"Set {app_config.PERSONAL_STATE_KEY} under [tool.hanse] in the app's pyproject.toml: to false to serve "

@@ -6,13 +6,13 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from coordinator.models.runs import Record
 from federation.api import sentences
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.models import stored_models
-from federation.models.runs import Record
+from hanse.common.session.errors import Refused
 from hanse.results import earlier_runs, personalization
-from hanse.session.errors import Refused
 
 if TYPE_CHECKING:
     from federation.models import personal_state

@@ -17,12 +17,13 @@ import statistics
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from typing import Any, TypeVar
 
-from federation.api import metric_directions, sentences
+from coordinator.models.runs import Record
+from federation.api import sentences
+from federation.api.fields import metric_directions
 from federation.models import app_metrics
-from federation.models.runs import Record
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.session import Session
 from hanse.results import figures, model_cards, selection, setting_paths
-from hanse.session.session import Session
 
 PARTITION_SEED = f"{setting_paths.PARTITION}seed"
 

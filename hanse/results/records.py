@@ -6,12 +6,12 @@ import contextlib
 from collections.abc import Sequence
 from pathlib import Path
 
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from federation.models import stored_models
-from federation.models.runs import Record
-from federation.models.training_view import Training
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.results import earlier_runs, outcomes, run_notes
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 
 def of_directory(directory: Path) -> Record:

@@ -12,14 +12,14 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
+from coordinator.models.runs import Notes
 from federation.api import meta
 from federation.kube import errors
 from federation.models import stored_models
-from federation.models.runs import Notes
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.results import earlier_runs, records, run_notes
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 RUNS = earlier_runs.RUNS
 

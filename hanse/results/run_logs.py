@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from federation.api import ending_words, older_wording, sentences
+from federation.api import sentences
+from federation.api.statuses import ending_words, older_wording
+from hanse.common.session.errors import Refused
 from hanse.results import outcomes
-from hanse.session.errors import Refused
 
 
 def read(directory: Path, name: str, tail: int, on_line: Callable[[str, str], None]) -> None:

@@ -16,9 +16,9 @@ import unicodedata
 from collections.abc import Callable
 from pathlib import Path
 
-from federation.models.runs import Notes
+from coordinator.models.runs import Notes
 from federation.system import durable
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 
 FILE = "notes.json"
 

@@ -23,11 +23,11 @@ from federation.api import sentences
 from federation.api.text import untrusted_text
 from federation.serving import file_cases, predictors, protocol
 from federation.system import durable, scratch
-from hanse.display import view
-from hanse.partitions import row_copies
+from hanse.common import row_copies
+from hanse.common.display import view
+from hanse.common.session.errors import Refused
+from hanse.common.session.reporter import Reporter
 from hanse.results.scored_files import Counts
-from hanse.session.errors import Refused
-from hanse.session.reporter import Reporter
 
 TABLE: Final = "predictions.csv"
 

@@ -15,10 +15,10 @@ from arro3.io import write_csv
 from federation.analytics.reader import batches, notation, streams, table_formats
 from federation.api.text import untrusted_text
 from federation.serving import predictors
-from hanse.display import view
+from hanse.common.display import view
+from hanse.common.session.errors import Refused
+from hanse.common.session.reporter import Reporter
 from hanse.results import scoring
-from hanse.session.errors import Refused
-from hanse.session.reporter import Reporter
 
 _REPORTED_ERRORS: Final = 5
 

@@ -12,7 +12,7 @@ import numpy as np
 from federation.analytics.reader import batches, cells, notation, streams, whole_columns
 from federation.api import sentences
 from federation.serving import predictors, protocol
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
 
 _BOOLEANS: Final = {"true": 1.0, "false": 0.0}
 

@@ -11,13 +11,14 @@ import unicodedata
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from federation.api import metric_directions, sentences
-from federation.models import divergence
-from federation.models.runs import Record
-from hanse.display import tables
+from coordinator.models import divergence
+from coordinator.models.runs import Record
+from federation.api import sentences
+from federation.api.fields import metric_directions
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.results import model_cards, setting_paths
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 _COMPARISONS: Mapping[str, Callable[[Any, Any], bool]] = {
     "<=": operator.le, ">=": operator.ge, "!=": operator.ne, "==": operator.eq,

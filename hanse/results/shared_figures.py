@@ -6,9 +6,9 @@ import math
 import statistics
 from collections.abc import Mapping
 
+from coordinator.models.runs import Record
 from federation.api import sentences
 from federation.models import app_metrics, round_history
-from federation.models.runs import Record
 
 RELATIVE_MARGIN = 0.1
 """An error may be this much larger, because an evaluation may draw batches or use dropout."""

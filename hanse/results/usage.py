@@ -17,11 +17,11 @@ from typing import Any
 
 import pydantic
 
-from federation.api import client_settings, gpus
+from coordinator.models.training_view import Training
 from federation.api import training as training_api
-from federation.api.reasons import ClusterState
+from federation.api.fields import client_settings, gpus
+from federation.api.statuses.reasons import ClusterState
 from federation.models import round_history
-from federation.models.training_view import Training
 
 STRAGGLER_SHARE = 0.1
 """A cluster is the straggler only if its delays make up this part of the time of all rounds."""

@@ -13,19 +13,10 @@ from federation.apps import config, contents, flower_versions
 from federation.apps import environment as app_environment
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
-from hanse.apps import (
-    blobs,
-    cpu_builds,
-    environments,
-    host_conflicts,
-    locking,
-    needs,
-    public_data,
-    readiness,
-    stock_images,
-)
-from hanse.session.errors import SimulationError
-from hanse.session.session import Session
+from hanse.apps.checks import host_conflicts, public_data, readiness
+from hanse.apps.packages import blobs, cpu_builds, environments, locking, needs, stock_images
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.session import Session
 from hanse.simulation.local import scenario
 
 _LAB_PROCESSOR = platform.machine().replace("arm64", "aarch64")  # a Mac has the first name

@@ -8,8 +8,8 @@ import os
 from collections.abc import AsyncIterator
 from pathlib import Path
 
-from federation.telemetry import app_lines
-from hanse.display import log_lines, view
+from coordinator.telemetry import app_lines
+from hanse.common.display import log_lines, view
 from hanse.results import outcomes
 
 POLL_SECONDS = 0.1

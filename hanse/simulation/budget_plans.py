@@ -9,8 +9,8 @@ from typing import Any
 from edge_agent.policy import private_data
 from edge_agent.policy.privacy import accountant
 from federation.system import scratch
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.simulation import app_environments, examples
 from hanse.simulation.local import checkpoints, preflight, private, scenario
 

@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from federation.api import manifests
-from hanse.apps import bare_apps
-from hanse.installed import bundled
-from hanse.session.session import Session
+from hanse.apps.checks import bare_apps
+from hanse.common.installed import bundled
+from hanse.common.session.session import Session
 from hanse.simulation.local import scenario
 
 

@@ -6,9 +6,9 @@ import re
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api.training_ending import NoticeReason
-from federation.models import divergence, training_status
-from federation.models.training_view import Training
+from coordinator.models import divergence, training_status
+from coordinator.models.training_view import Training
+from federation.api.statuses.training_ending import NoticeReason
 from hanse.results import live_status
 from hanse.simulation.local import checkpoints
 

@@ -19,20 +19,20 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from coordinator.models.runs import Notes, Record
+from coordinator.models.training_view import Training
 from coordinator.operator import config as coordinator_config
 from coordinator.operator.enrollment import tokens
-from federation.api import noiseless_fields
-from federation.api.reasons import TrainingPhase
+from federation.api.fields import noiseless_fields
+from federation.api.statuses.reasons import TrainingPhase
 from federation.apps.errors import AppError
-from federation.models.runs import Notes, Record
-from federation.models.training_view import Training
 from federation.system import durable, scratch
-from hanse.apps import offline
-from hanse.display import view
+from hanse.apps.packages import offline
+from hanse.common.display import view
+from hanse.common.session import suggestions
+from hanse.common.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
+from hanse.common.session.session import Session
 from hanse.results import earlier_runs, figures, outcomes, personalization, run_notes
-from hanse.session import suggestions
-from hanse.session.errors import Failed, Interrupted, Refused, SimulationError, SimulationFailed
-from hanse.session.session import Session
 from hanse.simulation import app_environments, app_output, resuming, undeclared_records
 from hanse.simulation.local import (
     checkpoints,
@@ -355,8 +355,8 @@ async def train_on_clusters(
     display: view.View,
 ) -> outcomes.Outcome:
     """Run on clusters, and close the view. The lab's modules are imported only when they are needed."""
-    from hanse.lab import interface as labs
     from hanse.simulation.clusters import engine as clusters
+    from hanse.simulation.lab import interface as labs
 
     options = clusters.Options(
         results=simulation.directory,

@@ -17,12 +17,12 @@ from typing import Any
 from coordinator.operator.model_services.planning import evaluations
 from federation.api import meta, policy, service
 from federation.api.dataset import EdgeDataset
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.api.training import FederatedTraining
 from federation.models import cards, personal_state, round_history
 from federation.system import durable, scratch
+from hanse.common.session.errors import SimulationError
 from hanse.results import outcomes, records, shared_figures
-from hanse.session.errors import SimulationError
 from hanse.simulation.local import scenario
 
 Simulate = Callable[[scenario.Scenario, Path], Awaitable[outcomes.Outcome]]

@@ -6,12 +6,12 @@ import shlex
 import sqlite3
 from pathlib import Path
 
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
 from federation.api import sentences, training
-from federation.models import training_status
-from federation.models.training_view import Training
+from hanse.common.session import suggestions
+from hanse.common.session.errors import SimulationError
 from hanse.results import earlier_runs, live_status, outcomes
-from hanse.session import suggestions
-from hanse.session.errors import SimulationError
 from hanse.simulation import learning_rates
 from hanse.simulation.local import checkpoints, fingerprints, first_models, killed_runs, scenario
 

@@ -15,25 +15,18 @@ from typing import Any
 from rich import cells
 from rich.console import Console
 
+from coordinator.models import divergence, training_status
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from federation.api import sentences
-from federation.api.reasons import TrainingPhase
-from federation.api.training_ending import NoticeReason
-from federation.api.training_privacy import NoiseSharing
+from federation.api.statuses.reasons import TrainingPhase
+from federation.api.statuses.training_ending import NoticeReason
+from federation.api.statuses.training_privacy import NoiseSharing
 from federation.apps import pretrained_files
-from federation.models import (
-    app_metrics,
-    data_use,
-    divergence,
-    round_history,
-    stored_models,
-    training_status,
-    withheld_data,
-)
-from federation.models.runs import Record
-from federation.models.training_view import Training
-from hanse.display import curve, failure_report, noise_intervals, r2_range, wrapping
+from federation.models import app_metrics, data_use, round_history, stored_models, withheld_data
+from hanse.common.display import curve, failure_report, noise_intervals, r2_range, wrapping
+from hanse.common.session import suggestions
 from hanse.results import live_status, outcomes, personalization
-from hanse.session import suggestions
 from hanse.simulation import learning_rates, resuming, undeclared_records
 from hanse.simulation.local import checkpoints, dataset_writes, gate_findings, scenario
 
@@ -360,7 +353,7 @@ def _describe_detections(outcome: outcomes.Outcome, *, is_brief: bool) -> Iterat
     """Yield how many of the cases the kept model finds, if it has two classes."""
     if not outcome.model or outcome.privacy:
         return
-    from hanse.display import detections  # numpy takes a tenth of a second
+    from hanse.common.display import detections  # numpy takes a tenth of a second
 
     record = _to_record(outcome)
     has_setting = detections.has_threshold_setting(record.run_config)

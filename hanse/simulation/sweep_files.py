@@ -10,13 +10,13 @@ import re
 import statistics
 from pathlib import Path
 
+from coordinator.models.runs import Record
 from federation.api import sentences
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from federation.api.text import untrusted_text
-from federation.models.runs import Record
-from hanse.display import sweep_picture, tables
+from hanse.common.display import sweep_picture, tables
+from hanse.common.session.session import Session
 from hanse.results import earlier_runs, rankings
-from hanse.session.session import Session
 
 _PHASES = {
     "Evaluate": "the clients' evaluation",

@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 
 import yaml
 
+from hanse.common.session.errors import Refused
 from hanse.results import setting_paths
-from hanse.session.errors import Refused
 
 MAX_RUNS = 1_000
 MAX_PARALLEL = 64

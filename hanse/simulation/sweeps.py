@@ -22,19 +22,20 @@ from collections.abc import Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-from federation.api import ending_words
-from federation.api.reasons import TrainingPhase
+from coordinator.models import training_status
+from coordinator.models.runs import Notes, Record
+from coordinator.models.training_view import Training
+from federation.api.statuses import ending_words
+from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.apps.errors import AppError
-from federation.models import app_metrics, training_status
-from federation.models.runs import Notes, Record
-from federation.models.training_view import Training
+from federation.models import app_metrics
 from federation.system import operating_system, scratch
-from hanse.display import failure_report, view
+from hanse.common.display import failure_report, view
+from hanse.common.session import suggestions
+from hanse.common.session.errors import Error, Interrupted, Refused
+from hanse.common.session.session import Session
 from hanse.results import rankings, records, run_notes, selection, setting_paths
-from hanse.session import suggestions
-from hanse.session.errors import Error, Interrupted, Refused
-from hanse.session.session import Session
 from hanse.simulation import app_environments, local_run, sweep_settings, tracking
 from hanse.simulation.local import checkpoints, engine, fingerprints, pools, preflight, repartition, scenario
 

@@ -12,7 +12,7 @@ from typing import IO
 
 from coordinator.tracker import export, worker
 from federation.system import interpreter
-from hanse.session.errors import Failed
+from hanse.common.session.errors import Failed
 
 
 class TrackerProcess:

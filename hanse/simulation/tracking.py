@@ -12,15 +12,15 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from coordinator.models.training_view import Training
 from coordinator.tracker import export, mlflow_requests, run_files, wandb_export, worker
 from federation.api.training import TRACKER_PATTERN
-from federation.models.training_view import Training
-from hanse.apps import cache
+from hanse.apps.packages import cache
+from hanse.common.session import suggestions
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
 from hanse.results import earlier_runs, live_status, records
 from hanse.results.outcomes import REPORT_FILE
-from hanse.session import suggestions
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
 from hanse.simulation import tracker_process
 from hanse.simulation.local import scenario
 

@@ -11,10 +11,11 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
-from federation.api import failures, reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import failures, reasons
 from federation.api.training import ClusterStatus
 from federation.models import round_history
-from hanse.display import failure_report
+from hanse.common.display import failure_report
 
 FAILED_REPLIES: Final = (
     reasons.ClusterReason.CLIENT_APP_FAILED,

@@ -9,16 +9,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from federation.kube import client, errors, object_watch, round_history, stores
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
+from coordinator.operator.kube import round_history
+from federation.kube import client, errors, object_watch, stores
 from federation.models import stored_models
-from federation.models.runs import Record
-from federation.models.training_view import Training
-from hanse.api_server import kube_api
-from hanse.display import log_lines
-from hanse.hub import cluster_logs, downloads
-from hanse.session import suggestions
-from hanse.session.errors import Error, explained
-from hanse.session.session import Session
+from hanse.common.api_server import kube_api
+from hanse.common.display import log_lines
+from hanse.common.session import suggestions
+from hanse.common.session.errors import Error, explained
+from hanse.common.session.session import Session
+from hanse.hub import cluster_logs
+from hanse.hub.storage import downloads
 from hanse.ui import model_services, pod_metrics, round_table, source, trainings
 
 RETRY_SECONDS: Final = 15.0

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from prometheus_client import parser
 
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.serving import request_metrics
 
 OK: Final = "200"

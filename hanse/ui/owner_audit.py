@@ -13,9 +13,9 @@ from federation.api import sentences
 from federation.audit import files
 from federation.kube import errors
 from federation.system import scratch
+from hanse.common.session.errors import Error, explained
 from hanse.edge import access
 from hanse.edge.audit import audit_reports, audit_sources
-from hanse.session.errors import Error, explained
 from hanse.ui import owner_views
 
 SHORTEST_DELAY_SECONDS: Final = 3.0

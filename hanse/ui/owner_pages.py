@@ -26,12 +26,12 @@ from aiohttp import web
 from federation.api import sentences
 from federation.apps import errors as app_errors
 from federation.kube import errors
+from hanse.common.session.errors import Error, Refused, explained
+from hanse.common.session.reporter import Reporter
+from hanse.common.session.session import Session
 from hanse.edge import access, machine_access, machines, simulated_edges
 from hanse.edge.reviews import app_reviews, approvals, stops
 from hanse.results import edge_reports
-from hanse.session.errors import Error, Refused, explained
-from hanse.session.reporter import Reporter
-from hanse.session.session import Session
 from hanse.ui import code_lines, owner_audit, owner_views, run_directories
 
 CLUSTER: Final = "cluster"

@@ -9,7 +9,8 @@ from typing import Any, Final
 import aiohttp
 
 from federation import http_requests
-from federation.api import conditions, service
+from federation.api import service
+from federation.api.statuses import conditions
 from federation.kube import client, connection, errors
 from hanse.ui import model_services
 

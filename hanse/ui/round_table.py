@@ -15,8 +15,9 @@ from typing import Any, Final
 
 import numpy as np
 
-from federation.models import app_metrics, round_history, same_clusters
-from hanse.display import class_metrics, cluster_changes
+from coordinator.models import same_clusters
+from federation.models import app_metrics, round_history
+from hanse.common.display import class_metrics, cluster_changes
 from hanse.results import usage
 from hanse.ui import failure_cards
 

@@ -12,12 +12,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from federation.api.reasons import TrainingPhase
+from coordinator.models.runs import Record
+from federation.api.statuses.reasons import TrainingPhase
 from federation.models import round_history
-from federation.models.runs import Record
-from hanse.display import log_lines
+from hanse.common.display import log_lines
+from hanse.common.session import suggestions
 from hanse.results import earlier_runs, live_status, outcomes, records, run_notes
-from hanse.session import suggestions
 from hanse.simulation.local import checkpoints
 from hanse.ui import failure_cards, round_table, source, trainings
 

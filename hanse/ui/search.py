@@ -9,8 +9,8 @@ import re
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
+from hanse.common.session.errors import Refused
 from hanse.results import selection
-from hanse.session.errors import Refused
 from hanse.ui import trainings
 
 _TERM: Final = re.compile(r'("[^"]*"|[^\s<>=!~"]+)?(?:\s*([<>=!~]+)\s*("[^"]*"|\S*))?')

@@ -24,9 +24,9 @@ from aiohttp import web
 
 from federation.models import stored_models
 from federation.system import tasks
-from hanse.display import app_files
+from hanse.common.display import app_files
+from hanse.common.session.errors import SimulationError
 from hanse.results import usage
-from hanse.session.errors import SimulationError
 from hanse.ui import (
     guard,
     owner_pages,

@@ -16,7 +16,7 @@ def flatten(spec: Mapping[str, Any], configuration: Mapping[str, Any]) -> dict[s
     """Return the settings of a training by their path, as text.
 
     configuration: the record in the model card or the report, which also has the app's own defaults. See
-        federation/apps/run_record.py.
+        coordinator/models/run_record.py.
     """
     values = dict(_flat(spec))
     for path, value in _flat(configuration):

@@ -6,7 +6,7 @@ import dataclasses
 from collections.abc import Sequence
 from typing import Any
 
-from federation.models.runs import Record
+from coordinator.models.runs import Record
 from hanse.results import earlier_runs, outcomes, rankings
 from hanse.simulation import sweep_files
 

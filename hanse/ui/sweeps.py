@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from federation.models.runs import Record
+from coordinator.models.runs import Record
 from hanse.results import earlier_runs, rankings
 from hanse.ui import trainings
 

@@ -12,15 +12,18 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from coordinator.models import runs, training_status
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from federation.api import cluster as cluster_api
-from federation.api import ending_words, failures, meta, reasons, sentences
+from federation.api import meta, sentences
+from federation.api.statuses import ending_words, failures, reasons
 from federation.api.training import ClusterStatus, RoundStatus
-from federation.models import app_metrics, runs, simulation_advice, stored_models, training_status
+from federation.models import app_metrics, stored_models
 from federation.models.cards import Card
-from federation.models.runs import Record
-from federation.models.training_view import Training
-from hanse.display import class_metrics, failure_report, noise_intervals
-from hanse.hub import clusters as hub_clusters
+from hanse.common.display import class_metrics, failure_report, noise_intervals
+from hanse.hub.administration import clusters as hub_clusters
+from hanse.results import simulation_advice
 from hanse.ui import failure_cards, settings
 
 Object = Mapping[str, Any]

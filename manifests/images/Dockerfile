@@ -7,7 +7,7 @@
 # makes every stage, PyTorch's too, and does not read Dockerfile.dockerignore.
 #
 # The same images without Docker: hanse lab images build. What both agree on is in
-# hanse/distribution/images/targets.py, and a test compares.
+# hanse/installation/distribution/images/targets.py, and a test compares.
 #
 # A release names its base by digest, so that the same source gives the same image:
 #   docker buildx imagetools inspect python:3.11-slim-bookworm --format '{{.Manifest.Digest}}'
@@ -22,7 +22,7 @@ ARG BASE=python:${PYTHON}-slim-bookworm
 FROM ${BASE} AS locks
 WORKDIR /build
 COPY requirements requirements
-COPY hanse/apps/image_locks.py .
+COPY hanse/apps/packages/image_locks.py .
 RUN mkdir /locks && for part in edge packages torch transformers sklearn stores parquet tracker envoy; do \
         python image_locks.py requirements $part > /locks/$part.txt || exit 1; \
     done
@@ -30,7 +30,7 @@ RUN mkdir /locks && for part in edge packages torch transformers sklearn stores 
 # Packages are checked by their hashes and installed below /layer, which has the same bytes in every build.
 FROM ${BASE} AS installer
 WORKDIR /build
-COPY hanse/distribution/package_layer.py .
+COPY hanse/installation/distribution/package_layer.py .
 
 FROM installer AS packages-edge
 COPY --from=locks /locks/edge.txt .
@@ -74,7 +74,7 @@ ARG PYTHON
 COPY --from=packages-edge /layer /
 COPY --from=packages /layer /
 COPY . /source
-RUN PYTHONPATH=/source python -B -m hanse.distribution.source /hanse /out/hanse /hanse-edge && \
+RUN PYTHONPATH=/source python -B -m hanse.installation.distribution.source /hanse /out/hanse /hanse-edge && \
     for part in /hanse /hanse-edge; do \
         python -m compileall -q -j 0 --invalidation-mode unchecked-hash -x _bundled \
             -s $part -p /usr/local/lib/python${PYTHON}/site-packages $part || exit 1; \

@@ -14,8 +14,10 @@ import sys
 from pathlib import Path
 
 from federation.trust import calls, credentials
-from federation.wire import codec, exchange_call, frames, outbox, protocol, transfers
 from federation.wire import hanse_pb2 as pb
+from federation.wire import protocol
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import exchange_call, outbox, transfers
 
 import grpc.aio  # isort: skip  # after federation.trust
 

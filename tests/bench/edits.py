@@ -15,8 +15,8 @@ import time
 from pathlib import Path
 
 from federation.system import version
-from hanse.distribution.images import targets
-from hanse.lab import programs
+from hanse.installation.distribution.images import targets
+from hanse.simulation.lab import programs
 from tests.bench import figures, parts
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest as federation

@@ -124,7 +124,9 @@ def logged_at(results: Path, event: str) -> float:
 def no_op_config(timings: Path, *, model_bytes: int, rounds: int) -> dict[str, object]:
     """Return the run config with which APP moves a model of `model_bytes` to and fro."""
     arrays = {"array-count": ARRAYS, "array-bytes": model_bytes // ARRAYS}
-    from edge_agent.client import saved_state  # the lower bound imports this module, and needs no Flower
+    from edge_agent.client.state import (
+        saved_state,  # the lower bound imports this module, and needs no Flower
+    )
 
     config = {"num-server-rounds": rounds, **arrays, "timings-file": str(timings)}
     if model_bytes >= ALWAYS_SAVED_BYTES:

@@ -14,7 +14,8 @@ from pathlib import Path
 
 from federation.api import training as training_api
 from federation.kube import client, stores
-from federation.wire import assignments, hanse_pb2
+from federation.wire import hanse_pb2
+from federation.wire.messages import assignments
 from tests.bench import figures, hanse, parts, processes
 from tests.bench.old_federation import SYSTEM, TRAINING, Federation, read_cpu_seconds, until
 from tests.fakes import controlplane, resources

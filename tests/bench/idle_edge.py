@@ -9,8 +9,8 @@ import pathlib
 import time
 from typing import Any
 
-from hanse.distribution import images
-from hanse.lab import programs
+from hanse.installation.distribution import images
+from hanse.simulation.lab import programs
 from tests.bench import parts
 from tests.bench.figures import MB
 from tests.cluster import conftest as labs

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hanse.distribution import images
+from hanse.installation.distribution import images
 from tests.bench import parts
 from tests.bench.figures import MB
 

@@ -20,7 +20,7 @@ import aiohttp
 from coordinator.operator import config, server
 from coordinator.operator.enrollment import token_secrets, tokens
 from edge_agent.agent import config as agent_config
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.apps import bundle
 from federation.kube import client, stores
 from tests.bench import hanse, processes

@@ -19,8 +19,8 @@ from pathlib import Path
 
 import yaml
 
-from hanse.lab import programs
-from hanse.lab.bare import provider
+from hanse.simulation.lab import programs
+from hanse.simulation.lab.bare import provider
 from tests.bench import figures, hanse, parts
 from tests.bench.figures import MB
 from tests.cluster import conftest as cluster

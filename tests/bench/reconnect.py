@@ -18,10 +18,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import NamedTuple
 
+from coordinator import open_files
 from coordinator.operator import config, server
 from coordinator.operator.enrollment import authority
 from edge_agent.agent import hub_link, hub_sender, membership
-from federation.system import open_files, tasks
+from federation.system import tasks
 from federation.system.version import VERSION
 from federation.telemetry import logs
 from federation.trust import credentials, identity

@@ -11,8 +11,8 @@ import sys
 import time
 from pathlib import Path
 
+from edge_agent.sandboxes import runtime as sandboxes
 from federation.runtime import interface, processes
-from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
 from tests.bench import figures, hanse, parts
 from tests.bench.figures import MB

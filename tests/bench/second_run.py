@@ -18,8 +18,8 @@ from pathlib import Path
 from typing import NamedTuple
 
 from federation.apps import environment
-from hanse.apps import environments, locking
-from hanse.session.session import Session
+from hanse.apps.packages import environments, locking
+from hanse.common.session.session import Session
 from tests.bench import figures, parts
 from tests.process import federations
 

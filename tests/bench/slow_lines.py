@@ -23,7 +23,8 @@ from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.flower import messages
 from federation.telemetry import logs
-from federation.wire import delta_encoding, encoders, transfers
+from federation.wire.encoding import delta_encoding, encoders
+from federation.wire.streams import transfers
 from tests.bench import parts
 from tests.bench.figures import Target
 from tests.chaos import proxy as proxies

@@ -19,13 +19,13 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.aggregator.resume import snapshots
+from coordinator.models import training_status
 from coordinator.operator import config as coordinator_config
 from coordinator.operator.enrollment import tokens
 from federation.api.training import read_status
-from federation.models import training_status
 from federation.runtime.processes import Child
 from federation.system import failpoints, operating_system
-from hanse.lab.bare import system
+from hanse.simulation.lab.bare import system
 from hanse.simulation.local import processes
 from hanse.simulation.local import scenario as scenarios
 from tests.chaos import faults, proxy, scenario

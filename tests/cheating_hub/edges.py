@@ -20,9 +20,9 @@ from edge_agent.agent.datasets import bucket_claims
 from edge_agent.agent.machine import machine_capabilities
 from edge_agent.agent.owner import owner_watch
 from edge_agent.agent.platforms import kubernetes_backend, machine_backend
+from edge_agent.sandboxes import runtime as sandboxes
 from federation.kube import client
 from federation.runtime import interface
-from federation.runtime.sandboxes import runtime as sandboxes
 from federation.wire.bandwidth import throttling
 from tests.fakes import agent_link, api_server
 from tests.fakes.runtime import FakeRuntime

@@ -20,7 +20,7 @@ import grpc
 from google.protobuf import empty_pb2, unknown_fields
 
 from federation.kube import client, errors, kinds
-from hanse.lab.bare import files, node, objects, provider
+from hanse.simulation.lab.bare import files, node, objects, provider
 from tests.cluster import labs
 
 DRIVER = "disks.tests.hanse.dev"

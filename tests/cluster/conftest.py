@@ -19,8 +19,8 @@ import pytest
 
 from federation.kube import client
 from federation.runtime import jobs
-from hanse.lab import choose, interface, programs
-from hanse.lab.bare import busybox
+from hanse.simulation.lab import choose, interface, programs
+from hanse.simulation.lab.bare import busybox
 from tests.cluster import labs, places
 from tests.fakes import controlplane, release_files
 

@@ -8,9 +8,9 @@ from typing import Any
 
 import yaml
 
-from hanse.distribution import cache
-from hanse.distribution.images import archive
-from hanse.lab import gobuild, programs
+from hanse.installation.distribution import cache
+from hanse.installation.distribution.images import archive
+from hanse.simulation.lab import gobuild, programs
 from tests.cluster.federation.trainings import HUB, Clusters, Manifest, eventually
 from tests.fakes import fast_yaml
 from tests.programs import KUEUE

@@ -12,8 +12,8 @@ from typing import Any
 
 import yaml
 
-from hanse.lab import base
-from hanse.lab.bare import system
+from hanse.simulation.lab import base
+from hanse.simulation.lab.bare import system
 
 IMAGE = "hanse.dev/lab/busybox:1"  # the small image with a shell that the fixture loads everywhere
 HUB_API = 6443

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose
+from hanse.simulation.lab import choose
 from tests.cluster.conftest import CHECKOUT, print_step
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from hanse.distribution.images import archive
-from hanse.lab import base, programs
+from hanse.installation.distribution.images import archive
+from hanse.simulation.lab import base, programs
 from tests.cluster import labs
 from tests.programs import METRICS_SERVER
 

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import cache
-from hanse.distribution.images import archive
-from hanse.lab import choose, hosttools, interface, programs, releases
+from hanse.installation.distribution import cache
+from hanse.installation.distribution.images import archive
+from hanse.simulation.lab import choose, hosttools, interface, programs, releases
 
 CACHE = cache.directory(os.environ) / "tests"
 TOOLS = [releases.HostTools(name, (name,)) for name in ("buildah", "mmdebstrap")]

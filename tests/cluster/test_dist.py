@@ -19,8 +19,8 @@ from cryptography import x509
 from safetensors.numpy import load_file
 
 from federation.system.version import VERSION
-from hanse.hub import invitations
-from hanse.lab import interface, programs
+from hanse.hub.administration import invitations
+from hanse.simulation.lab import interface, programs
 from tests.cluster import engine, labs
 from tests.cluster.conftest import CHECKOUT
 from tests.cluster.manual import ROOT, Shell, blocks

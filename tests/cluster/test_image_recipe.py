@@ -13,10 +13,10 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
-from hanse.distribution.images import with_docker
-from hanse.distribution.images.targets import ENVIRONMENT
-from hanse.lab import programs
+from hanse.installation.distribution import images
+from hanse.installation.distribution.images import with_docker
+from hanse.installation.distribution.images.targets import ENVIRONMENT
+from hanse.simulation.lab import programs
 from tests.cluster import recipe_tools
 from tests.cluster.recipe_tools import PYTHON_BASE, debian, run
 

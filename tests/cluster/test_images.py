@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from hanse.apps import image_locks
-from hanse.distribution import images
-from hanse.distribution.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
-from hanse.lab import choose, interface, programs
+from hanse.apps.packages import image_locks
+from hanse.installation.distribution import images
+from hanse.installation.distribution.images.targets import DEFAULT, PROGRAMS, TARGETS, site_packages
+from hanse.simulation.lab import choose, interface, programs
 
 pytestmark = pytest.mark.full
 

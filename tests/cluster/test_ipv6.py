@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, cluster_images, interface
-from hanse.lab.bare import provider
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose, cluster_images, interface
+from hanse.simulation.lab.bare import provider
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation import trainings
 

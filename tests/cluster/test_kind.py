@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
-from hanse.lab import kind
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine as simulation
+from hanse.simulation.lab import kind
 from tests.cluster import engine
 from tests.cluster.conftest import CHECKOUT, print_step
 from tests.cluster.labs import wait_for

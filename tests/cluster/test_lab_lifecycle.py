@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from hanse.cli.common import output
-from hanse.lab import choose, interface, programs, releases
-from hanse.lab.bare import layout, provider, system
 from hanse.simulation.clusters import engine
+from hanse.simulation.lab import choose, interface, programs, releases
+from hanse.simulation.lab.bare import layout, provider, system
 from tests.cluster import labs
 from tests.cluster.conftest import CHECKOUT, print_step
 

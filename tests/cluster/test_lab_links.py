@@ -6,8 +6,8 @@ import subprocess
 
 import pytest
 
-from hanse.lab import interface
-from hanse.lab.bare import layout, network, provider
+from hanse.simulation.lab import interface
+from hanse.simulation.lab.bare import layout, network, provider
 from tests.cluster import labs
 
 pytestmark = pytest.mark.full

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hanse.lab.bare import provider
+from hanse.simulation.lab.bare import provider
 from tests.cluster import labs
 from tests.cluster.conftest import print_step
 

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from hanse.lab import state
-from hanse.lab.bare import layout, provider
+from hanse.simulation.lab import state
+from hanse.simulation.lab.bare import layout, provider
 from tests.cluster import labs
 from tests.cluster.conftest import print_step
 

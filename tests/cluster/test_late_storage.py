@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 from federation.system.version import VERSION
-from hanse.lab import choose
-from hanse.lab.bare import objects, provider
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import objects, provider
 from tests.cluster.federation import conftest as federations
 from tests.cluster.federation.trainings import HUB, Clusters, condition, hanse
 

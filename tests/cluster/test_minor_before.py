@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, interface, programs, releases
-from hanse.lab.bare import provider
 from hanse.simulation.clusters import engine
+from hanse.simulation.lab import choose, interface, programs, releases
+from hanse.simulation.lab.bare import provider
 from tests.cluster import labs, searching
 from tests.cluster.conftest import print_step
 

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
-from hanse.lab import choose, interface
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine, federation
+from hanse.simulation.lab import choose, interface
 from tests.cluster.conftest import CHECKOUT, MINOR, print_step
 from tests.cluster.federation.trainings import HUB, Clusters, condition, hanse
 from tests.fakes import helm

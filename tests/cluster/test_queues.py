@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from federation.api import queues
-from hanse.lab import choose, programs
+from federation.api.fields import queues
+from hanse.simulation.lab import choose, programs
 from tests.cluster import kueue
 from tests.cluster.federation import conftest, counting, private_tables, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import safetensors.numpy
 
-from hanse.lab import programs
+from hanse.simulation.lab import programs
 from tests.cluster import kueue
 from tests.cluster.federation import conftest, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, eventually

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.lab import choose, interface
+from hanse.simulation.lab import choose, interface
 from tests.fakes import package_index
 from tests.process import federations
 

@@ -17,7 +17,7 @@ from typing import Any
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import final_report
 from edge_agent.client import config as client_config
-from federation.api import validation
+from federation.api.schemas import validation
 from federation.apps import bundle
 from federation.flower import node_ids
 from federation.runtime import interface, processes

@@ -11,7 +11,7 @@ import numpy as np
 import pandas as pd
 
 from edge_agent.parts import division_files, partitioning
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 ROWS, PERSONS = 90, 30
 INDEXES = {

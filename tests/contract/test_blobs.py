@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from federation.models import model_store
+from coordinator.models import model_store
 from tests.fakes import s3, webhdfs
 
 KINDS = ["files", "webhdfs", pytest.param("s3", marks=[pytest.mark.process, pytest.mark.slow])]

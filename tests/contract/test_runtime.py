@@ -11,8 +11,8 @@ from collections.abc import AsyncIterator, Callable
 
 import pytest
 
+from edge_agent.sandboxes import runtime as sandboxes
 from federation.runtime import interface, processes
-from federation.runtime.sandboxes import runtime as sandboxes
 from tests.fakes import sandbox_host
 
 RUNTIMES = ["processes", pytest.param("sandboxes", marks=pytest.mark.machine)]

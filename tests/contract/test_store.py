@@ -10,7 +10,8 @@ from collections.abc import AsyncIterator
 
 import pytest
 
-from federation.kube import client, errors, events, memory, object_watch, stores
+from coordinator.operator.kube import events, memory
+from federation.kube import client, errors, object_watch, stores
 from tests.fakes import controlplane, resources
 
 KIND = "FederatedTraining"

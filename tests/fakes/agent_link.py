@@ -10,6 +10,7 @@ from collections.abc import AsyncIterator, Callable
 import grpc.aio
 import pytest
 
+from coordinator.access import authorisation, interceptors
 from edge_agent.agent import agent as agents
 from edge_agent.agent import config as agent_config
 from edge_agent.agent import credentials, hub_access
@@ -19,7 +20,6 @@ from edge_agent.agent.platforms import process_backend
 from federation.apps import bundle
 from federation.system import tasks
 from federation.system.version import VERSION
-from federation.trust import authorisation, interceptors
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc

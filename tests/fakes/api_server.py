@@ -19,7 +19,8 @@ from typing import Any, Self
 
 from aiohttp import web
 
-from federation.kube import kinds, memory
+from coordinator.operator.kube import memory
+from federation.kube import kinds
 from tests.fakes import controlplane
 
 Object = dict[str, Any]

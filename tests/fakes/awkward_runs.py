@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from federation.api import ending_words, failures
+from federation.api.statuses import ending_words, failures
 from hanse.results import live_status, outcomes
 from tests.fakes import histories
 

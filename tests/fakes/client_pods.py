@@ -9,7 +9,7 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import decision
 from federation.runtime import interface
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 DIGEST = "sha256:" + "9f" * 32
 ASSIGNMENT = assignments.Assignment(

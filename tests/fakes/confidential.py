@@ -10,12 +10,12 @@ from typing import Any
 from coordinator.operator import config
 from coordinator.operator.aggregators import pod_launcher
 from coordinator.operator.enrollment import authority
+from coordinator.operator.kube import memory
 from coordinator.operator.planning import prerequisites, snapshot
 from federation.api.training import read_status
 from federation.attestation import snp
-from federation.kube import memory
 from federation.runtime import pods
-from hanse.distribution.images import targets
+from hanse.installation.distribution.images import targets
 from tests.fakes import certificates, pretended_chip, specs
 
 IMAGE, OTHER_IMAGE = "sha256:" + "1c" * 32, "sha256:" + "2d" * 32

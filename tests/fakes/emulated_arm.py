@@ -10,8 +10,8 @@ import shlex
 import subprocess
 import sys
 
-from hanse.apps import image_locks
-from hanse.distribution import cache
+from hanse.apps.packages import image_locks
+from hanse.installation.distribution import cache
 from tools import debian
 
 ROOT = pathlib.Path(__file__).parents[2]

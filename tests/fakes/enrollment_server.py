@@ -9,7 +9,7 @@ from typing import Any
 import grpc
 import grpc.aio
 
-from federation.trust import authorisation, interceptors
+from coordinator.access import authorisation, interceptors
 from federation.trust.identity import CoordinatorIdentity
 from federation.wire import hanse_pb2, hanse_pb2_grpc
 from tests.fakes import certificates as fakes

@@ -27,13 +27,14 @@ from collections.abc import Callable, Coroutine, Iterator
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
+from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import hosts, hub_messages
 from coordinator.aggregator.driver import app_handle, client_links, core, payloads
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import round_rules
-from federation.wire import exchange_call
+from federation.wire.streams import exchange_call
 
-from federation.trust import authorisation, credentials, interceptors  # isort: skip  # before gRPC
+from federation.trust import credentials  # isort: skip  # before gRPC
 from federation.api import training
 
 from federation.flower import host, node_ids  # isort: skip  # before flwr
@@ -50,12 +51,14 @@ from coordinator.aggregator.rounds import events
 from coordinator.aggregator.rounds import machine as rounds
 from coordinator.aggregator.serverapp import grid, observer
 from coordinator.aggregator.updates import checks, verification
-from edge_agent.client import link, message_handler, saved_state, worker
+from edge_agent.client import message_handler, worker
+from edge_agent.client.connection import link
+from edge_agent.client.state import saved_state
 from federation.flower import messages as flower_messages
 from federation.trust import identity as identities
-from federation.wire import codec, frames
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec, frames
 from tests.chaos import proxy as proxies
 from tests.fakes import certificates
 

@@ -14,12 +14,13 @@ import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 
 from edge_agent.gate import app, config, local_certificates, routes, server, sessions
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.flower import messages
 from federation.trust import calls, credentials, directory
-from federation.wire import codec, exchange_call, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire.bandwidth import throttling
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import exchange_call, outbox, transfers
 
 NAME = "client-a"
 EXAMPLES = 40

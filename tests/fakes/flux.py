@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.kube import client
-from hanse.lab import programs
+from hanse.simulation.lab import programs
 from tests.fakes import controlplane
 from tests.programs import FLUX
 

@@ -15,8 +15,8 @@ import subprocess
 from collections.abc import Collection, Mapping
 
 from federation.kube import client
-from hanse.distribution import cache
-from hanse.lab import gobuild
+from hanse.installation.distribution import cache
+from hanse.simulation.lab import gobuild
 from tests.fakes import controlplane, fast_yaml
 
 MODULES = pathlib.Path(__file__).with_name("modules")

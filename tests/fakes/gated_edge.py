@@ -12,13 +12,15 @@ from typing import Any
 import grpc.aio
 import pytest
 
-from edge_agent.client import app_output, link
+from edge_agent.client.connection import app_output, link
 from edge_agent.gate import app, config, holds, local_certificates, routes, upstream
 from federation.audit import events, files
 from federation.flower import messages as flower_messages
 from federation.trust import calls, credentials, directory
-from federation.wire import exchange_call, frames, outbox, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire import protocol
+from federation.wire.encoding import frames
+from federation.wire.streams import exchange_call, outbox
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 

@@ -19,11 +19,12 @@ import grpc.aio
 import numpy as np
 from flwr.app import RecordDict
 
+from edge_agent.audit import writer
 from edge_agent.gate import app, egress, holds, routes, sessions
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.audit import events, files, writer
-from federation.wire import codec, frames
+from federation.audit import events, files
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, frames
 from tests.fakes import filtered_edge, trainers
 
 

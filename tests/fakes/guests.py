@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from hanse.distribution import cache
+from hanse.installation.distribution import cache
 from tests.fakes import sandbox_host, waiting
 
 _LAST_LINE = "the script has ended"

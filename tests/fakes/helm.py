@@ -6,7 +6,7 @@ import os
 import pathlib
 import subprocess
 
-from hanse.lab import programs
+from hanse.simulation.lab import programs
 from tests.programs import HELM
 from tools import conda
 

@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
+from coordinator.models.runs import Notes
 from federation.models import round_history
-from federation.models.runs import Notes
 from hanse.results import live_status, outcomes, run_notes
 
 HOSPITALS = ("budapest", "cleveland", "long-beach", "zurich")

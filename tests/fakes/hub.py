@@ -11,9 +11,10 @@ from collections.abc import AsyncIterator, Iterable
 from pathlib import Path
 from typing import Any
 
+from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import hub_messages
 from federation.models import round_history
-from federation.trust import authorisation, credentials, interceptors
+from federation.trust import credentials
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 
 TOKEN = "hanse_abcdefgh." + "x" * 43
 CA_HASH = "sha256:" + "a1" * 32

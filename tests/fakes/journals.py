@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from coordinator.aggregator.journal import database, entries, segments, spares
-from federation.wire import digests
+from federation.wire.encoding import digests
 from tests.unit.coordinator.aggregator.journal.conftest import ZURICH, closed, pushed, received
 
 FACTS = {"training": "cardiology/hospitals", "uid": "uid-3"}

@@ -17,7 +17,8 @@ from coordinator.aggregator.driver import app_handle
 from coordinator.aggregator.masked import masked_grid
 from coordinator.aggregator.resume import call_history
 from edge_agent.gate import app, config, local_certificates
-from federation.api import gate_terms, training_privacy
+from federation.api import gate_terms
+from federation.api.statuses import training_privacy
 from federation.flower import host
 from federation.trust import credentials, directory
 from tests.fakes import exchange, owned_edge, trainers

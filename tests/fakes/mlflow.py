@@ -20,8 +20,8 @@ from typing import Any
 
 import yaml
 
-from federation.models.runs import Record
-from federation.models.training_view import Training
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 
 _NAME = re.compile(r"[A-Za-z0-9_\-. :/]{1,250}")
 

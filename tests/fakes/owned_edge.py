@@ -23,13 +23,14 @@ from edge_agent.agent import decider, lifecycle
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
-from edge_agent.gate import routes
+from edge_agent.gate import gate_key, routes
 from edge_agent.policy import decision
-from federation import gate_key
-from federation.api import manifests, validation
+from federation.api import manifests
 from federation.api import training as training_api
+from federation.api.schemas import validation
 from federation.runtime import processes
-from federation.wire import assignments, codec
+from federation.wire.encoding import codec
+from federation.wire.messages import assignments
 from tests.fakes import filtered_edge, gates_in_memory, resources
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday

@@ -11,8 +11,8 @@ import sys
 from pathlib import Path
 
 from federation.system.version import VERSION
-from hanse.distribution import cache
-from hanse.lab import programs
+from hanse.installation.distribution import cache
+from hanse.simulation.lab import programs
 from tests.fakes import earlier_releases
 from tools import releasing
 

@@ -13,7 +13,8 @@ from coordinator.operator.model_services.planning import served_models
 from coordinator.operator.planning import snapshot
 from edge_agent.agent.datasets import volume_states
 from edge_agent.agent.owner import owner_objects
-from federation.api import conditions, meta, server_pods, service
+from federation.api import meta, service
+from federation.api.statuses import conditions, server_pods
 from tests.fakes import specs
 from tests.unit.coordinator.operator.planning import scene
 

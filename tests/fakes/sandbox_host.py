@@ -6,7 +6,7 @@ import shutil
 
 import pytest
 
-from federation.runtime.sandboxes import bubblewrap
+from edge_agent.sandboxes import bubblewrap
 from tools import debian
 
 

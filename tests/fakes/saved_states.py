@@ -8,9 +8,10 @@ from pathlib import Path
 import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, MetricRecord, RecordDict
 
-from edge_agent.client import saved_state
-from federation.wire import codec, digests, outbox
+from edge_agent.client.state import saved_state
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, digests
+from federation.wire.streams import outbox
 
 KEY = bytes(range(32))
 EMPTY = RecordDict()

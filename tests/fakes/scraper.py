@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 
 from federation.telemetry import metrics
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 
 async def scrape(address: str) -> dict[str, float]:

@@ -6,7 +6,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
-from federation.system import forkserver, library_settings, open_files
+from coordinator import open_files
+from federation.system import forkserver, library_settings
 from hanse.simulation.local import fork_servers
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -5,7 +5,8 @@ import inspect
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from federation.kube import errors, memory
+from coordinator.operator.kube import memory
+from federation.kube import errors
 
 
 class Link:

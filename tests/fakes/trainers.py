@@ -9,7 +9,8 @@ from flwr.app import RecordDict
 
 from edge_agent.policy import combining, decision, private_data
 from edge_agent.policy.privacy import integer_grid
-from federation.api import dataset, policy, validation
+from federation.api import dataset, policy
+from federation.api.schemas import validation
 from tests.fakes import filtered_edge, resources
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday

@@ -8,7 +8,7 @@ from coordinator.aggregator.journal import segments
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import incoming, verification
 from federation.flower import messages
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 
 async def judge(

@@ -27,7 +27,8 @@ from edge_agent.gate import routes
 from federation.audit import events, files
 from federation.kube import client, errors
 from federation.runtime import pods
-from federation.wire import assignments, hanse_pb2
+from federation.wire import hanse_pb2
+from federation.wire.messages import assignments
 from tests.fakes import agent_link, api_server, kubernetes_edge, resources, waiting
 
 NAMESPACE = "hanse"

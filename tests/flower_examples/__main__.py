@@ -16,9 +16,9 @@ import tomllib
 from pathlib import Path
 
 from federation.apps import environment
-from hanse.apps import environments
-from hanse.session.errors import Error
-from hanse.session.session import Session
+from hanse.apps.packages import environments
+from hanse.common.session.errors import Error
+from hanse.common.session.session import Session
 from tests.flower_examples import examples, made_up, stand_in
 
 _SAVE = """

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import pytest
 
+from edge_agent.audit import privacy_records, verification
 from edge_agent.client.ranks import group
 from edge_agent.gate.filtering import approval_counts
 from edge_agent.policy.privacy import budget
-from federation.audit import files, privacy_records, verification
+from federation.audit import files
 from hanse.edge import machines
 from tests.fakes import audit_pages, saved_states, terminal
 from tests.golden import samples

@@ -12,20 +12,22 @@ from typing import Any
 import pytest
 from cryptography import x509
 
+from coordinator.models import training_status
 from coordinator.operator.enrollment import ca_secrets, token_secrets, tokens
+from coordinator.operator.kube import memory
 from coordinator.operator.model_services import accepted_records, choice_records
 from coordinator.operator.model_services.planning import ballot_records, version_records
 from coordinator.operator.storage import cluster_objects, finished_records
 from edge_agent.agent import config as agent_config
-from federation.api import approvals, checking, cluster, service, stored_schemas, training, validation
+from federation.api import cluster, service, training
+from federation.api.owner_rules import approvals
+from federation.api.schemas import checking, stored_schemas, validation
 from federation.apps import bundle
-from federation.kube import memory
-from federation.models import training_status
 from federation.runtime import pod_defaults, pod_environments
 from federation.wire import denials
-from hanse.backup import archives, contents
 from hanse.edge.membership import bandwidth_limits, installed
-from hanse.hub import hub_manifests
+from hanse.hub.administration import hub_manifests
+from hanse.upkeep.backup import archives, contents
 from tests.golden import samples
 
 pytestmark = pytest.mark.promise("Stored data of every release opens whole")

@@ -11,9 +11,9 @@ import yaml
 
 from federation.api import manifests
 from federation.apps import contents, lock, package_store
-from hanse.apps import signing
-from hanse.partitions import recipes
-from hanse.session.session import Session
+from hanse.apps.partitions import recipes
+from hanse.apps.signatures import signing
+from hanse.common.session.session import Session
 from tests.fakes import terminal
 from tests.golden import samples
 

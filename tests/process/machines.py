@@ -21,7 +21,7 @@ from typing import Any
 from coordinator.operator import config, local_hub
 from edge_agent.agent.machine import agent_status, machine_paths
 from hanse.edge import machines
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 from tests.fakes import sandbox_host, waiting
 from tests.process import federations, hubs, patient, running
 

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import numpy as np
 
-from federation.wire import npy
+from federation.wire.encoding import npy
 from tests.process import federations
 
 STEPS = ("Invitation", "View", "Arrivals", "Unmask")

@@ -7,7 +7,7 @@ Runs with `as_installed` and the tests of `preflight` have it.
 import os
 import sys
 
-from hanse.apps import probe
+from hanse.apps.checks import probe
 from hanse.cli import main
 from hanse.simulation.local import engine
 

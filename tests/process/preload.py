@@ -10,7 +10,7 @@ import edge_agent.gate.filtering.session
 import edge_agent.gate.masking.steps
 import edge_agent.gate.privacy.step  # noqa: F401
 import hanse.simulation.local.engine  # noqa: F401
-from federation.api import validation
+from federation.api.schemas import validation
 from hanse.cli import root
 from tests.process import federations, running
 

@@ -20,7 +20,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.system import forks, forkserver, interpreter, operating_system
-from hanse.lab.bare import system
+from hanse.simulation.lab.bare import system
 from tests.fakes import waiting
 
 ROOT = Path(__file__).resolve().parents[2]

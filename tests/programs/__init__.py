@@ -1,12 +1,12 @@
 """Programs that only tests need, each with the Go module that pins it.
 
-`hanse.lab.programs.ensure_program` obtains one.
+`hanse.simulation.lab.programs.ensure_program` obtains one.
 """
 
 from pathlib import Path
 
-from hanse.lab.kind import commands
-from hanse.lab.releases import Packages, Program
+from hanse.simulation.lab.kind import commands
+from hanse.simulation.lab.releases import Packages, Program
 
 
 def _pinned(name: str, package: str, *, group: str = "", **further: object) -> Program:

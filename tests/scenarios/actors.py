@@ -15,7 +15,7 @@ from typing import Any
 import numpy as np
 from safetensors.numpy import load_file
 
-from federation import gate_key
+from edge_agent.gate import gate_key
 from federation.api import policy
 from federation.apps import bundle
 from federation.audit import events, files

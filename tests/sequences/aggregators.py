@@ -15,8 +15,9 @@ from coordinator.aggregator.serverapp import model_saving
 from coordinator.operator.planning import prerequisites
 from federation.api import training
 from federation.flower import node_ids
-from federation.wire import codec, denials
+from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 from tests.sequences import clock, models
 
 ROUNDS = 4

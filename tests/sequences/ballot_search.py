@@ -25,9 +25,9 @@ from typing import NamedTuple
 
 from coordinator.operator.model_services.planning import ballot_records, ballots, edge_plans
 from federation.api import service
-from federation.api.reasons import ServingState as State
-from federation.api.reasons import Verdict
-from hanse.hub import retraining
+from federation.api.statuses.reasons import ServingState as State
+from federation.api.statuses.reasons import Verdict
+from hanse.hub.submitting import retraining
 
 HOUR, TEN_MINUTES = 3600, 600
 NIGHTS = ("good", "good trial", "bad", "bad trial", "good only at the first edge")

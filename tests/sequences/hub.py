@@ -16,13 +16,14 @@ from coordinator.operator import config
 from coordinator.operator.aggregators import aggregator_workloads, pod_launcher
 from coordinator.operator.controllers import controller, wiring
 from coordinator.operator.enrollment import edge_clusters
+from coordinator.operator.kube import events, memory
 from coordinator.operator.model_services import reconciler, service_objects
 from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import app_store, cluster_objects
 from federation.api import cluster as cluster_api
-from federation.api import reasons
-from federation.kube import errors, events, memory, object_watch, stores
+from federation.api.statuses import reasons
+from federation.kube import errors, object_watch, stores
 from federation.runtime import interface
 from federation.runtime import pods as pod_objects
 from tests.fakes import resources

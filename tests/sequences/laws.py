@@ -2,10 +2,10 @@
 
 import hashlib
 
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
 from coordinator.operator.planning import snapshot
 from federation.api import training as training_api
-from federation.models import training_status
-from federation.models.training_view import Training
 from tests.sequences import aggregators, edges, models, pods
 from tests.sequences.world import FIRST, TUNED, World
 

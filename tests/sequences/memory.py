@@ -6,7 +6,7 @@ import fractions
 import math
 import pathlib
 
-from federation.models.training_view import Training
+from coordinator.models.training_view import Training
 
 Place = tuple[str, str]
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from coordinator.operator.model_services.planning import ballots
-from federation.api import conditions
+from federation.api.statuses import conditions
 from tests.sequences import clock, serving
 from tests.sequences.serving import NAME, TEAM, TRAINING
 

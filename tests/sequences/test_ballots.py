@@ -7,7 +7,7 @@ import pytest
 from coordinator.operator.model_services import accepted_records, evaluation_runs
 from coordinator.operator.model_services.planning import ballots
 from federation.api import meta
-from hanse.hub import retraining
+from hanse.hub.submitting import retraining
 from tests.sequences import nightly_federation, run_length
 from tests.sequences.nightly_federation import Federation
 from tests.sequences.serving import HUB, NAME, OTHER_DATASET, TEAM, TRAINING

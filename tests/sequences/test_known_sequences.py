@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from federation.models import training_status
-from hanse.session import errors
+from coordinator.models import training_status
+from hanse.common.session import errors
 from tests.sequences import aggregators, hub, laws, machine, world
 
 FIRST = hub.TEAMS[0], "first"

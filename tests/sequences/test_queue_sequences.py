@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from federation.models import training_status
+from coordinator.models import training_status
 from tests.sequences import aggregators, hub, laws, machine
 
 TEAM, OTHER_TEAM = hub.TEAMS

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from coordinator.operator.model_services import evaluation_runs
 from coordinator.operator.model_services.planning import ballots
 from edge_agent.agent.serving import model_servers
-from federation.api import conditions
+from federation.api.statuses import conditions
 from tests.sequences import clock, models, run_length, serving
 from tests.sequences.serving import HUB
 

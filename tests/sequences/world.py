@@ -7,14 +7,14 @@ import math
 import pathlib
 import types
 
+from coordinator.models.training_view import Training
 from coordinator.operator.enrollment import edge_clusters
 from coordinator.operator.planning import run_identity
 from federation.api import cluster
 from federation.api import training as training_api
 from federation.kube import stores
-from federation.models.training_view import Training
-from hanse.backup import archives, exporting, importing
 from hanse.hub import trainings
+from hanse.upkeep.backup import archives, exporting, importing
 from tests.fakes import resources
 from tests.sequences import aggregators, clock, edges, hub, memory, models
 

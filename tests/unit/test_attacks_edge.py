@@ -17,11 +17,11 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import combining
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
-from federation.api import validation
+from federation.api.schemas import validation
 from federation.runtime import interface, processes
 from federation.telemetry import logs
-from federation.wire import assignments
 from federation.wire import hanse_pb2 as pb
+from federation.wire.messages import assignments
 
 DIGEST = "sha256:" + "a" * 64
 

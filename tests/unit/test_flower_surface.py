@@ -19,7 +19,7 @@ from coordinator.aggregator.masked import masked_grid
 from coordinator.aggregator.serverapp import grid, one_trainer
 from federation.apps import flower_versions
 from federation.flower import averages, internals, randomness, scripts, watch
-from hanse.apps import stock_images
+from hanse.apps.packages import stock_images
 from hanse.simulation.dry_run import in_process_grid
 
 ROOT = Path(__file__).resolve().parents[2]

@@ -61,10 +61,10 @@ def test_no_test_replaces_code_of_hanse() -> None:
         ("import os; patch.setattr(os, 'fsync', fail)", True),
         ("from pathlib import Path; patch.setattr(Path, 'replace', fail)", True),
         ("patch.setattr('os.fsync', fail)", True),
-        ("from federation.wire import digests; patch.setattr(digests, 'digest', count)", False),
+        ("from federation.wire.encoding import digests; patch.setattr(digests, 'digest', count)", False),
         ("from edge_agent.gate import app; patch.setattr(app.Gate, name, fail)", False),
         ("patch.setattr(journal, 'commit', fail)", False),
-        ("patch.setattr('federation.wire.digests.digest', count)", False),
+        ("patch.setattr('federation.wire.encoding.digests.digest', count)", False),
         ("from unittest import mock", False),
     ],
 )

@@ -10,7 +10,7 @@ import pytest
 import typer.main
 import yaml
 
-from federation.api import validation
+from federation.api.schemas import validation
 from federation.apps import bundle
 from hanse.cli import root
 from tests.fakes import terminal

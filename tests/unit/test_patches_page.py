@@ -14,7 +14,7 @@ OWN_MODULES = (*PACKAGES, "__future__")
 IN_AN_APPS_PROCESS = ("coordinator/aggregator", "edge_agent/client", "federation", "hanse/simulation/pool")
 NOT_PATCHES = {
     "federation/flower/self_test.py": "it runs in a process of its own",
-    "federation/wire/texts.py": "it sets the fields of Hanse's own protobuf messages",
+    "federation/wire/messages/texts.py": "it sets the fields of Hanse's own protobuf messages",
 }
 PATCHING_CALLS = re.compile(
     r"(.*\.)?(setattr|addaudithook|settrace|setprofile|set_bit_generator|redirect_std\w+|dup2|after_import)"

@@ -14,7 +14,7 @@ from edge_agent.policy import decision
 from federation.api import meta, training
 from federation.api.training import read_status
 from federation.runtime import pods
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import client_pods, specs
 
 OF_THE_AGENT = {

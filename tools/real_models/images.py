@@ -14,7 +14,7 @@ from PIL import Image
 from sklearn import datasets, linear_model, pipeline, preprocessing
 
 from federation.analytics.disclosure.limits import Limits
-from hanse.scaffolding.templates import Template
+from hanse.projects.scaffolding.templates import Template
 from tools.real_models import projects
 
 TOLERANCE = 0.02

@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 from types import ModuleType
 
-from hanse.scaffolding import templates
+from hanse.projects.scaffolding import templates
 
 
 def hanse(place: Path, *words: object) -> None:

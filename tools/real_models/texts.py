@@ -19,7 +19,7 @@ import torch
 import transformers
 
 from federation.analytics.settings import Settings
-from hanse.scaffolding.templates import Template
+from hanse.projects.scaffolding.templates import Template
 from tools.real_models import projects
 
 SHARES = {"large": 0.55, "middle": 0.3, "small": 0.15}

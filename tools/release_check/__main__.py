@@ -10,7 +10,7 @@ import shutil
 import subprocess
 import sys
 
-from hanse.lab import programs, releases
+from hanse.simulation.lab import programs, releases
 from tools import promises, releasing, run_tests
 from tools.release_check import parts, running
 

@@ -18,6 +18,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric import ec
 from flwr.app import Message
 
+from coordinator.access import interceptors
 from coordinator.aggregator import config as configs
 from coordinator.aggregator import hosts
 from coordinator.aggregator.confidential import chip as chips
@@ -25,7 +26,7 @@ from coordinator.aggregator.rounds import events
 from federation.attestation import evidence, guest_policy, snp
 from federation.flower import node_ids
 from federation.masks import keys as gate_keys
-from federation.trust import certificates, credentials, interceptors, keys
+from federation.trust import certificates, credentials, keys
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

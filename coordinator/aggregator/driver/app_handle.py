@@ -15,7 +15,7 @@ from coordinator.aggregator.driver import (
     payloads,
 )
 from coordinator.aggregator.rounds import events
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 SAME_NODES_SECONDS = 0.05
 """Flower's strategies ask for the nodes twice before each phase. The second answer is the first one, without

@@ -18,7 +18,7 @@ from coordinator.aggregator.driver import (
 )
 from coordinator.aggregator.journal import database
 from federation.system import failpoints
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 
 class Session(Protocol):

@@ -20,11 +20,12 @@ from coordinator.aggregator.driver import (
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.rounds import events, instructions, retries
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from federation.system import failpoints, paused_clock
 from federation.telemetry import logs
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 log = logs.get_logger(__name__)
 

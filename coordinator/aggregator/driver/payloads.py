@@ -10,7 +10,7 @@ from flwr.app import Message
 from coordinator.aggregator.journal import entries
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import measurements
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 
 @dataclasses.dataclass(frozen=True)

@@ -12,7 +12,7 @@ from coordinator.aggregator.driver import (
 from coordinator.aggregator.rounds import machine as rounds
 from federation.telemetry import logs
 from federation.wire import hanse_pb2 as pb
-from federation.wire import state_marks
+from federation.wire.messages import state_marks
 
 log = logs.get_logger(__name__)
 

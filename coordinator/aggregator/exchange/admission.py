@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from typing import Any
 
-from federation.api import reasons
-from federation.trust import authorisation, certificates, interceptors
+from coordinator.access import authorisation, interceptors
+from federation.api.statuses import reasons
+from federation.trust import certificates
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

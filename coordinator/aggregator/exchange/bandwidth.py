@@ -11,8 +11,9 @@ import dataclasses
 
 from coordinator.aggregator.rounds import events
 from federation.api.training import Direction
-from federation.wire import delta_encoding, frames, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import delta_encoding, frames
+from federation.wire.streams import outbox
 
 FAST_BYTES_PER_SECOND = 500e6 / 8
 """On a faster line, encoding takes about as long as the saved bytes would."""

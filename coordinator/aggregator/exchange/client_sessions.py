@@ -19,17 +19,10 @@ from coordinator.aggregator.updates import incoming
 from federation.system import tasks
 from federation.system.version import VERSION
 from federation.telemetry import logs
-from federation.wire import (
-    acknowledgements,
-    codec,
-    delta_encoding,
-    frames,
-    outbox,
-    pacing,
-    transfers,
-)
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec, delta_encoding, frames
+from federation.wire.streams import acknowledgements, outbox, pacing, transfers
 
 log = logs.get_logger(__name__)
 

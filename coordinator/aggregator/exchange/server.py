@@ -7,6 +7,7 @@ import functools
 import zlib
 from collections.abc import Callable, Sequence
 
+from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import hosts, progress_collector
 from coordinator.aggregator.driver import core
@@ -17,10 +18,9 @@ from coordinator.aggregator.updates import checks, verification
 from federation.api import training
 from federation.flower import node_ids
 from federation.system import durable
-from federation.trust import authorisation, interceptors
-from federation.wire import addresses, keepalive
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.network import addresses, keepalive
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 
@@ -31,7 +31,7 @@ QUIET_SECONDS, PING_ANSWER_SECONDS = 20, 10
 WINDOWS_BYTES = 8 * 1024 * 1024
 """How many bytes a few clients together may send ahead. By default, gRPC increases each client's window to
 many megabytes. A window takes memory only while the aggregator reads more slowly than its client sends.
-Many clients stay far below their windows, because they pace their uploads (federation/wire/pacing.py).
+Many clients stay far below their windows, because they pace uploads (federation/wire/streams/pacing.py).
 """
 
 WIDEST_WINDOW_BYTES = 4 * 1024 * 1024
@@ -56,7 +56,7 @@ MOST_CLUSTERS_WITHOUT_WAIT, WAIT_SECONDS_PER_CLUSTER = 16, 0.05
 
 def short_wait_seconds(clusters: int) -> float:
     """Return how long the confirmation of a short transfer may wait; see
-    federation/wire/acknowledgements.py.
+    federation/wire/streams/acknowledgements.py.
     """
     return WAIT_SECONDS_PER_CLUSTER * clusters if clusters > MOST_CLUSTERS_WITHOUT_WAIT else 0.0
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Sequence
 
-from federation.wire import codec, frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, frames
 
 POLL_SECONDS = 0.2
 

@@ -10,9 +10,10 @@ from coordinator.aggregator.driver import core
 from coordinator.aggregator.exchange import bandwidth
 from coordinator.aggregator.rounds import events
 from federation.api import training
-from federation.wire import codec, encoders, frames, outbox, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire.bandwidth import announcement, rates
+from federation.wire.encoding import codec, encoders, frames
+from federation.wire.streams import outbox, transfers
 
 STATUS_SECONDS = 1.0
 """How often the status gets a transfer that is under way."""

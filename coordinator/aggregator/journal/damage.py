@@ -12,7 +12,7 @@ import dataclasses
 from collections.abc import Iterator, Mapping
 
 from coordinator.aggregator.journal import entries, reader, schema, segments
-from federation.wire import outbox
+from federation.wire.streams import outbox
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -47,7 +47,7 @@ from coordinator.aggregator.journal import (
 )
 from federation.system import durable, failpoints, operating_system
 from federation.telemetry import logs
-from federation.wire import outbox
+from federation.wire.streams import outbox
 
 log = logs.get_logger(__name__)
 

@@ -13,7 +13,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from coordinator.aggregator.rounds import events
-from federation.api import older_wording
+from federation.api.statuses import older_wording
 
 
 class Entry(pydantic.BaseModel):

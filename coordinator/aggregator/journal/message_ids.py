@@ -14,7 +14,7 @@ from collections.abc import Iterable
 import pydantic
 
 from coordinator.aggregator.journal import database, entries, schema
-from federation.wire import outbox
+from federation.wire.streams import outbox
 
 _LAST_NUMBERS = pydantic.TypeAdapter(dict[str, int | None])
 

@@ -23,7 +23,7 @@ import pydantic
 from coordinator.aggregator.journal import entries
 from federation.system import failpoints
 from federation.telemetry import logs
-from federation.wire import outbox, transfers
+from federation.wire.streams import outbox, transfers
 
 log = logs.get_logger(__name__)
 

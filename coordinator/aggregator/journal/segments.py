@@ -22,7 +22,7 @@ from pathlib import Path
 
 from federation.flower import arrays as flower_arrays
 from federation.system import durable
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 SEGMENT_BYTES = 64 * 1024 * 1024
 """A file with at least this size gets no more regions. One reply may make it larger."""

@@ -17,7 +17,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from coordinator.aggregator.journal import entries, schema, segments
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 
 class Spare(entries.Entry):

@@ -21,12 +21,14 @@ from coordinator.aggregator.journal import entries, masked_attempts, replay
 from coordinator.aggregator.masked import rounding, shared_noise, strategies, supervision, updates
 from coordinator.aggregator.rounds import events, instructions, sentences
 from coordinator.aggregator.serverapp import grid, observer
-from federation.api import gate_terms, reasons
+from federation.api import gate_terms
 from federation.api import sentences as api_sentences
+from federation.api.statuses import reasons
 from federation.flower import messages as flower_messages
 from federation.masks import keys, messages, ring, rules, unmasking
-from federation.wire import codec, npy, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy
+from federation.wire.streams import outbox
 
 _Answer = TypeVar("_Answer", bound=messages.Message)
 

@@ -21,7 +21,7 @@ from coordinator.aggregator.masked import updates
 from federation.flower import arrays as flower_arrays
 from federation.flower import serialising
 from federation.masks import ring
-from federation.wire import npy
+from federation.wire.encoding import npy
 
 WIDEST_SPREAD = 16
 

@@ -21,7 +21,7 @@ from flwr.app import Message, MetricRecord
 from coordinator.aggregator import noise_report
 from coordinator.aggregator.masked import updates
 from coordinator.aggregator.rounds import events
-from federation.api.training_privacy import NoiseReason
+from federation.api.statuses.training_privacy import NoiseReason
 from federation.masks import messages, ring, rules
 from federation.models import metric_noise
 

@@ -13,7 +13,7 @@ from flwr.serverapp import strategy as flowers
 
 from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.updates import checks
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 _NEED_SINGLE_UPDATES = (
     flowers.Bulyan,

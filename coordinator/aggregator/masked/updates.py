@@ -17,7 +17,7 @@ from federation.flower import messages as flower_messages
 from federation.flower import serialising
 from federation.masks import keys, messages, ring, rules, unmasking
 from federation.system import durable
-from federation.wire import codec, digests, npy
+from federation.wire.encoding import codec, digests, npy
 
 _Answer = TypeVar("_Answer", bound=messages.Message)
 

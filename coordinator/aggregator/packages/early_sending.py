@@ -13,12 +13,13 @@ import random
 from collections.abc import AsyncIterator, Callable
 from typing import Any
 
+from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import coordinator_link, hub_messages
 from coordinator.aggregator.exchange import admission
 from coordinator.aggregator.packages import sending
 from federation.telemetry import logs
-from federation.trust import authorisation, credentials, interceptors, tls
+from federation.trust import credentials, tls
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

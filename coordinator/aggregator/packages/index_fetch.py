@@ -17,7 +17,9 @@ import pydantic
 
 from coordinator.aggregator.packages import receiver
 from federation import index_downloads
-from federation.api import package_indexes, reasons, sentences
+from federation.api import sentences
+from federation.api.fields import package_indexes
+from federation.api.statuses import reasons
 from federation.apps import bundle, contents, errors, fetch_progress, package_store
 from federation.apps import lock as locks
 from federation.runtime import interface

@@ -15,7 +15,8 @@ import time
 from collections.abc import Sequence
 
 from coordinator.aggregator import final_report
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.apps import bundle, contents, errors, fetch_progress, image_probe, package_store
 from federation.apps import lock as locks
 from federation.runtime import interface

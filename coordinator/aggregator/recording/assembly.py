@@ -16,7 +16,8 @@ from typing import Any, Final
 from coordinator.aggregator.recording import client_stops, round_metrics
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.updates import drift, measurements
-from federation.api import failures, reasons, release, release_words
+from federation.api.owner_rules import release, release_words
+from federation.api.statuses import failures, reasons
 from federation.models import app_metrics, metric_noise, round_history
 from federation.wire import hanse_pb2 as pb
 

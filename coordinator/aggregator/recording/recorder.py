@@ -20,8 +20,9 @@ from flwr.app import Message
 from coordinator.aggregator.recording import assembly, round_metrics, rounds_file
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.updates import measurements
-from federation.api import release_words
-from federation.models import app_metrics, cards, data_changes, metric_noise, round_history, unchanged_replies
+from coordinator.models import data_changes, unchanged_replies
+from federation.api.owner_rules import release_words
+from federation.models import app_metrics, cards, metric_noise, round_history
 from federation.telemetry import logs
 
 log = logs.get_logger(__name__)

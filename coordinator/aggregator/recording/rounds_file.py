@@ -10,7 +10,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from federation.models import data_changes, metric_noise, round_history, unchanged_replies
+from coordinator.models import data_changes, unchanged_replies
+from federation.models import metric_noise, round_history
 from federation.system import operating_system
 
 DETAILS_BYTES: Final = 64 * 1024 * 1024

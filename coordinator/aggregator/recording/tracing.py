@@ -15,9 +15,10 @@ import time
 from typing import TYPE_CHECKING, Any, Final
 
 from coordinator.aggregator.recording import spans
+from coordinator.telemetry import trace_ids
 from federation.models import round_history
 from federation.system import version
-from federation.telemetry import logs, trace_ids
+from federation.telemetry import logs
 
 if TYPE_CHECKING:
     from opentelemetry.sdk.trace import ReadableSpan

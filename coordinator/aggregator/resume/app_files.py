@@ -18,7 +18,7 @@ from collections.abc import Iterable, Mapping
 
 from coordinator.aggregator.journal import entries, segments
 from federation.flower import object_state
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 LARGE_FILE_BYTES = 1024 * 1024
 """Smaller files are copied into each snapshot, which costs less than a sync for each."""

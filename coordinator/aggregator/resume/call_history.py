@@ -38,12 +38,12 @@ from coordinator.aggregator.resume import (
     restart_notes,
 )
 from coordinator.aggregator.rounds import events
-from federation.api import reasons
-from federation.models import last_copy
+from coordinator.models import last_copy
+from federation.api.statuses import reasons
 from federation.system import failpoints
 from federation.telemetry import logs
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 log = logs.get_logger(__name__)
 

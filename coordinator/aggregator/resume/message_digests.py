@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterator
 
 from coordinator.aggregator.journal import replay
 from coordinator.aggregator.resume import stamps
-from federation.wire import digests
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import digests
 
 MAXIMUM_PARTS = 64
 """How many parts of a message the journal knows by name, to say which one differs after a restart."""

@@ -10,7 +10,7 @@ from flwr.app import Message
 from coordinator.aggregator.journal import database, schema
 from coordinator.aggregator.resume import call_history
 from federation.flower import randomness
-from federation.wire import outbox
+from federation.wire.streams import outbox
 
 
 class NoiseSecret:

@@ -10,7 +10,7 @@ from coordinator.aggregator.journal import database, entries, errors, segments
 from coordinator.aggregator.resume import app_files
 from federation.flower import object_state
 from federation.telemetry import logs
-from federation.wire import codec, digests
+from federation.wire.encoding import codec, digests
 
 log = logs.get_logger(__name__)
 

@@ -40,7 +40,7 @@ from coordinator.aggregator.sizing import checks, monitor
 from federation.flower import arrays as flower_arrays
 from federation.flower import kept_rounds, messages, object_state, outside_state
 from federation.telemetry import logs
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 log = logs.get_logger(__name__)
 

@@ -23,7 +23,9 @@ from coordinator.aggregator.rounds import (
 )
 from coordinator.aggregator.rounds.instructions import WhyDiscarded
 from coordinator.aggregator.rounds.transitions import MessageFact, RunFact
-from federation.api import failures, reasons, release, training
+from federation.api import training
+from federation.api.owner_rules import release
+from federation.api.statuses import failures, reasons
 
 # Settled messages are remembered, to distinguish duplicate and late replies from unknown ones. Each needs
 # about two kilobytes, so small trainings remember only the last 50 rounds. The maximum is enough for five

@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import enum
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 # Flower's error codes (flwr.app.error.ErrorCode), written out so that this package needs no flwr.
 REPLY_REFUSED = 4  # "reply message unavailable": the node answered, but the reply was not acceptable

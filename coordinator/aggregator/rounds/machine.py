@@ -63,7 +63,7 @@ from coordinator.aggregator.rounds import (
     transitions,
 )
 from coordinator.aggregator.rounds.transitions import MessageFact, NodeFact, RunFact
-from federation.api import cluster_reasons, reasons
+from federation.api.statuses import cluster_reasons, reasons
 
 RESUMED_GRACE_SECONDS = 15.0
 """After a restart, the aggregator waits at least this long for the clusters that took part. A client that

@@ -12,7 +12,8 @@ from __future__ import annotations
 from collections.abc import Collection
 
 from coordinator.aggregator.rounds import events, records, refusal_remedies, round_rules, sentences
-from federation.api import failures, reasons, release
+from federation.api.owner_rules import release
+from federation.api.statuses import failures, reasons
 
 _REMEDIES = {
     reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",

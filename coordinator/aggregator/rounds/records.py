@@ -15,7 +15,7 @@ from collections.abc import Iterable
 
 from coordinator.aggregator.rounds import events, instructions, round_rules, transitions
 from coordinator.aggregator.rounds.transitions import MessageFact, NodeFact, RunFact
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 
 class Timer(enum.IntEnum):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import collections
 from collections.abc import Iterable, Mapping
 
-from federation.api.reasons import UpdateViolation
+from federation.api.statuses.reasons import UpdateViolation
 
 LOWER_LEARNING_RATE = "lower the learning rate"
 

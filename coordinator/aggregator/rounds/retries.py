@@ -10,7 +10,9 @@ without these clusters together, each gets its message again, also one whose err
 from __future__ import annotations
 
 from coordinator.aggregator.rounds import events, records, round_rules
-from federation.api import failures, release, training
+from federation.api import training
+from federation.api.owner_rules import release
+from federation.api.statuses import failures
 from federation.system import backoff
 
 FIRST_DELAY_SECONDS, LONGEST_DELAY_SECONDS = 1.0, 60.0

@@ -13,7 +13,8 @@ from fractions import Fraction
 from typing import Any
 
 from coordinator.aggregator.rounds import refusal_remedies, sentences
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -4,7 +4,7 @@
 - `grid` is the Flower Grid that the app uses, and `one_trainer` is the Grid for a model of one cluster. After
   a restart, `coordinator.aggregator.resume` answers their calls.
 - `observer` receives the strategy's results.
-- `model_saving` writes the model to the store (`federation.models.model_store`).
+- `model_saving` writes the model to the store (`coordinator.models.model_store`).
 
 Start reading in `grid`.
 """

@@ -18,10 +18,11 @@ import numpy as np
 from flwr.app import Array, ArrayRecord
 
 from coordinator.aggregator import config as aggregator_config
+from coordinator.models import model_store
 from federation.api import sentences
 from federation.flower import messages as flower_messages
 from federation.flower import model_files
-from federation.models import cards, model_store, stored_models
+from federation.models import cards, stored_models
 from federation.system import durable
 from federation.telemetry import logs
 

@@ -33,7 +33,7 @@ from federation.flower.host import NodeInfo, Run
 from federation.system import releases
 from federation.system.version import VERSION
 from federation.telemetry import logs
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 log = logs.get_logger(__name__)
 

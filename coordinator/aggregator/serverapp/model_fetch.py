@@ -13,8 +13,9 @@ import pathlib
 import sys
 from collections.abc import Sequence
 
+from coordinator.models import model_store
 from federation.apps import written_files
-from federation.models import model_store, stored_models
+from federation.models import stored_models
 from federation.runtime import interface
 from federation.system import hardening, parent_death
 from federation.telemetry import logs

@@ -18,12 +18,15 @@ from flwr.app import ArrayRecord
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.journal import disk_space
-from federation.api import reasons, release, training
-from federation.apps import bundle, run_record, written_files
+from coordinator.models import model_store, run_record
+from federation.api import training
+from federation.api.owner_rules import release
+from federation.api.statuses import reasons
+from federation.apps import bundle, written_files
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.flower import model_files
-from federation.models import cards, data_use, model_store, round_history, stored_models
+from federation.models import cards, data_use, round_history, stored_models
 from federation.system import backoff, durable, failpoints, version
 from federation.telemetry import logs
 

@@ -18,7 +18,8 @@ from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.serverapp import first_model, round_choice, round_numbers
 from coordinator.aggregator.updates import array_traps, consistency
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from federation.flower import messages as flower_messages
 from federation.flower import model_files, randomness
 from federation.models import app_metrics, round_history

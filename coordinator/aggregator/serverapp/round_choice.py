@@ -16,8 +16,10 @@ from typing import Any
 
 from flwr.app import ArrayRecord
 
-from federation.api import metric_directions, sentences, training
-from federation.models import cards, round_history, same_clusters
+from coordinator.models import same_clusters
+from federation.api import sentences, training
+from federation.api.fields import metric_directions
+from federation.models import cards, round_history
 
 _PHASES = (training.MetricPhase.SERVER_EVALUATE, training.MetricPhase.EVALUATE)
 """The phases whose metrics count. If both have the metric, that of the clients is used."""

@@ -11,7 +11,8 @@ import math
 from collections.abc import Iterator, Mapping
 
 from coordinator.aggregator.journal import retention
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.wire import limits as wire_limits
 from federation.wire.bandwidth import rates
 

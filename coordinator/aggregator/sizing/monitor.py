@@ -16,12 +16,13 @@ from coordinator.aggregator.journal import database
 from coordinator.aggregator.sizing import checks
 from coordinator.aggregator.updates import checks as update_checks
 from coordinator.aggregator.updates import verification
-from federation.api import client_settings, meta, training
+from federation.api import meta, training
+from federation.api.fields import client_settings
 from federation.flower import arrays as flower_arrays
 from federation.system import operating_system
 from federation.telemetry import logs
-from federation.wire import codec, npy
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy
 
 log = logs.get_logger(__name__)
 

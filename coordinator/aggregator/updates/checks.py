@@ -22,8 +22,8 @@ import numpy.typing as npt
 
 from coordinator.aggregator.rounds import events
 from federation.api import training
-from federation.api.reasons import UpdateViolation
-from federation.wire import npy
+from federation.api.statuses.reasons import UpdateViolation
+from federation.wire.encoding import npy
 
 Array = npt.NDArray[Any]
 Block = tuple[Array, Array | None]

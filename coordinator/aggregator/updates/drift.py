@@ -19,8 +19,8 @@ import numpy.typing as npt
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import incoming, verification
 from federation.masks import messages as mask_messages
-from federation.wire import codec, payloads
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, payloads
 
 WIDTH: Final = 4096
 ELEMENTS: Final = 4 * WIDTH

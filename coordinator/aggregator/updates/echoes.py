@@ -9,11 +9,11 @@ from typing import Final
 
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import checks, verification
-from federation.api import release
+from federation.api.owner_rules import release
 from federation.flower import secagg
 from federation.masks import messages as mask_messages
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 _OF_GATES: Final = frozenset(
     {

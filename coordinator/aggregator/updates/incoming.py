@@ -15,8 +15,9 @@ from coordinator.aggregator.journal import entries, partial_replies, segments
 from coordinator.aggregator.rounds import events
 from federation.flower import arrays as flower_arrays
 from federation.system import durable
-from federation.wire import codec, transfers
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
+from federation.wire.streams import transfers
 
 IN_MEMORY_BYTES = 16 * 1024
 """Smaller arrays stay in memory, because a bias vector is not worth reading from a file."""

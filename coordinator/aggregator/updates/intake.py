@@ -20,9 +20,9 @@ from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import drift, echoes, incoming, measurements, verification
 from federation.flower import host
 from federation.flower import messages as flower_messages
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec
 
 HELD_MODEL_BYTES: Final = 16 * 1024 * 1024
 """The largest model for which the drift of an update is computed later, while the next round runs.

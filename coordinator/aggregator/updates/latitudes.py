@@ -6,7 +6,7 @@ One edge's garbage must not crash FedAvg, while an app with its own format must 
 - Anything else is allowed for an array that the hub sent as opaque bytes, or with `structure: Any`.
 - A norm cannot be computed from opaque bytes, so `maximumNorm` allows only the first case.
 
-Numbers are checked in every case. `federation.wire.payloads` decides what they are. Of opaque bytes,
+Numbers are checked in every case. `federation.wire.encoding.payloads` decides what they are. Of opaque bytes,
 the hub checks only the size and the digest. It never unpacks them, and hands them to the app unchanged.
 """
 
@@ -18,9 +18,9 @@ from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import checks
 from coordinator.aggregator.updates.checks import Latitude
 from federation.api import training
-from federation.api.reasons import UpdateViolation
-from federation.wire import codec, npy, payloads
+from federation.api.statuses.reasons import UpdateViolation
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy, payloads
 
 _OLDER_RECORDS = frozenset({"fitins.parameters", "evaluateins.parameters"})
 

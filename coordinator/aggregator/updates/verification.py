@@ -19,10 +19,10 @@ import numpy.typing as npt
 
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import checks, incoming, latitudes
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.flower import older_clients, secagg
-from federation.wire import codec, npy, payloads
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy, payloads
 
 _BLOCK_BYTES = 4 * 1024 * 1024
 

@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING
 
 from coordinator.aggregator import final_report
 from coordinator.operator.planning import older_aggregators, prerequisites, snapshot
-from federation.api import reasons
 from federation.api import training as training_api
+from federation.api.statuses import reasons
 from federation.system import backoff
 
 if TYPE_CHECKING:

@@ -12,7 +12,8 @@ from collections.abc import Callable
 from typing import Final
 
 from coordinator.operator.planning import prerequisites, snapshot
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.api.text import untrusted_text
 from federation.runtime import interface as runtimes
 from federation.system import backoff

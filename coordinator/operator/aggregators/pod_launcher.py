@@ -14,21 +14,24 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from coordinator.aggregator import config
+from coordinator.models import run_record
 from coordinator.operator import config as hub_config
 from coordinator.operator.aggregators import aggregator_workloads, confidential_pod, exports
 from coordinator.operator.enrollment import authority
+from coordinator.operator.kube import round_history
 from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.storage import app_store, cluster_objects, package_mounts, round_histories
+from coordinator.telemetry import trace_ids
 from coordinator.tracker import config as tracker_config
-from federation.api import meta, queues
-from federation.apps import bundle, package_store, run_record
+from federation.api import meta
+from federation.api.fields import queues
+from federation.apps import bundle, package_store
 from federation.apps import lock as locks
-from federation.kube import errors, round_history, stores
+from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
 from federation.runtime import jobs, pods
-from federation.telemetry import trace_ids
 from federation.trust import identity as identities
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 PORT = 7443
 """The port on which every aggregator listens."""

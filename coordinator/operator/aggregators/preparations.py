@@ -6,7 +6,8 @@ import contextlib
 import dataclasses
 
 from coordinator.operator.planning import snapshot
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.api.text import untrusted_text
 from federation.apps import fetch_progress
 from federation.kube import client, containers, errors

@@ -13,9 +13,9 @@ from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.enrollment import authority
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import app_store
+from coordinator.telemetry import trace_ids
 from federation.runtime import interface as runtimes
 from federation.system import interpreter
-from federation.telemetry import trace_ids
 from federation.trust import identity as identities
 
 

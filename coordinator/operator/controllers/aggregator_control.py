@@ -18,8 +18,8 @@ from coordinator.operator.storage import (
     journal_claims,
 )
 from coordinator.operator.storage.models_in_use import ModelsInUse
-from federation.api import reasons
 from federation.api import training as training_api
+from federation.api.statuses import reasons
 from federation.runtime import interface as runtimes
 from federation.telemetry import logs
 

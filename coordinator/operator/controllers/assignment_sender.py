@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from coordinator.operator.sessions import links
 from federation.system import failpoints
-from federation.wire.assignments import Assignment
+from federation.wire.messages.assignments import Assignment
 
 
 class AssignmentSender:

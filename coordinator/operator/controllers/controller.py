@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from typing import Any
 
+from coordinator.models import training_view
 from coordinator.operator.controllers import cache, debounce
 from coordinator.operator.controllers.cluster_reconciler import ClusterReconciler
 from coordinator.operator.controllers.notifier import Notifier
@@ -21,7 +22,6 @@ from coordinator.operator.planning import (
     snapshot,
 )
 from federation.kube import object_watch, stores
-from federation.models import training_view
 from federation.system import allocator
 
 TRAINING = training_view.KIND

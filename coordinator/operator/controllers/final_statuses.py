@@ -13,6 +13,7 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from coordinator.models import training_status
 from coordinator.operator.controllers.training_cache import TrainingState
 from coordinator.operator.planning import (
     snapshot,
@@ -22,10 +23,9 @@ from coordinator.operator.storage import (
     finished_records,
     record_expiry,
 )
-from federation.api import reasons
 from federation.api import training as training_api
+from federation.api.statuses import reasons
 from federation.kube import errors, stores
-from federation.models import training_status
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

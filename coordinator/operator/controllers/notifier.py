@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import asyncio
 
+from coordinator.models import training_view
 from coordinator.operator.controllers.cluster_cache import ClusterCache
 from coordinator.operator.controllers.training_cache import TrainingCache
 from coordinator.operator.controllers.work_queue import WorkQueue
 from federation.kube import stores
-from federation.models import training_view
 
 
 class Notifier:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
+from coordinator.access import authorisation
 from coordinator.operator.controllers.training_cache import TrainingCache
 from federation.kube import stores
-from federation.trust import authorisation
 
 Revoke = Callable[[authorisation.Revocations], object]
 """Applies the complete set of revocations, and ends the affected streams."""

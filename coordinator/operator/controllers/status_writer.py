@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from coordinator.models import training_status
 from coordinator.operator.controllers.final_statuses import FinalStatuses
 from coordinator.operator.controllers.training_cache import TrainingCache, TrainingState
 from coordinator.operator.controllers.work_queue import WorkQueue
+from coordinator.operator.kube import events
 from coordinator.operator.planning import (
     desired,
     run_identity,
@@ -14,8 +16,7 @@ from coordinator.operator.planning import (
     status,
     status_events,
 )
-from federation.kube import errors, events, stores
-from federation.models import training_status
+from federation.kube import errors, stores
 from federation.system import failpoints
 from federation.telemetry import logs
 

@@ -10,6 +10,7 @@ import asyncio
 import dataclasses
 from collections.abc import Callable, Collection
 
+from coordinator.models import training_status
 from coordinator.operator.controllers.aggregator_control import AggregatorControl
 from coordinator.operator.controllers.assignment_sender import AssignmentSender
 from coordinator.operator.controllers.follow_ups import FollowUps
@@ -25,9 +26,8 @@ from coordinator.operator.planning import (
     prerequisites,
     snapshot,
 )
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.kube import errors, stores
-from federation.models import training_status
 from federation.runtime import interface as runtimes
 from federation.telemetry import logs
 

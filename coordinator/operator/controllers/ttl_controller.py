@@ -9,11 +9,13 @@ import contextlib
 import itertools
 from collections.abc import Callable
 
+from coordinator.models import last_copy, model_uses, training_view
 from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.aggregators.exports import Exports
 from coordinator.operator.controllers.aggregator_control import AggregatorControl
 from coordinator.operator.controllers.training_cache import TrainingCache, TrainingState
 from coordinator.operator.controllers.work_queue import RETRY_SECONDS
+from coordinator.operator.kube import round_history
 from coordinator.operator.planning import (
     runs,
     snapshot,
@@ -22,8 +24,7 @@ from coordinator.operator.storage import (
     previous_logs,
 )
 from federation.api import training as training_api
-from federation.kube import errors, round_history, stores
-from federation.models import last_copy, model_uses, training_view
+from federation.kube import errors, stores
 from federation.runtime import pods
 from federation.telemetry import logs
 

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from coordinator.models import training_view
 from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.aggregators.exports import Exports
 from coordinator.operator.controllers.aggregator_control import AggregatorControl
@@ -27,6 +28,7 @@ from coordinator.operator.controllers.training_observer import TrainingObserver
 from coordinator.operator.controllers.training_reconciler import TrainingReconciler
 from coordinator.operator.controllers.ttl_controller import TtlController
 from coordinator.operator.enrollment import edge_clusters
+from coordinator.operator.kube import events
 from coordinator.operator.planning import (
     edge_queues,
     snapshot,
@@ -40,8 +42,7 @@ from coordinator.operator.storage import (
 from coordinator.operator.storage.models_in_use import ModelsInUse
 from coordinator.operator.storage.unused_apps import UnusedApps
 from federation.api import training as training_api
-from federation.kube import events, stores
-from federation.models import training_view
+from federation.kube import stores
 from federation.runtime import interface as runtimes
 
 if TYPE_CHECKING:  # importing aiohttp takes a fifth of a second

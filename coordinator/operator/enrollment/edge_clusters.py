@@ -14,7 +14,8 @@ from datetime import datetime
 from typing import Any
 
 from coordinator.operator.planning import snapshot
-from federation.api import cluster, conditions, meta, reasons
+from federation.api import cluster, meta
+from federation.api.statuses import conditions, reasons
 from federation.kube import errors, stores
 
 KIND = "EdgeCluster"

@@ -17,6 +17,7 @@ from collections.abc import Awaitable, Callable
 from datetime import datetime, timedelta
 from typing import Any, TypeVar
 
+from coordinator.access import interceptors
 from coordinator.operator.enrollment import (
     authority,
     ca_rotation,
@@ -32,7 +33,7 @@ from federation.api import meta
 from federation.kube import stores
 from federation.system import failpoints
 from federation.telemetry import logs
-from federation.trust import certificates, interceptors
+from federation.trust import certificates
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb

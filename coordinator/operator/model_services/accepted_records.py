@@ -18,11 +18,12 @@ from typing import Any, NamedTuple
 
 import pydantic
 
+from coordinator.models import model_uses
 from coordinator.operator.model_services.planning import ballot_records, served_models
 from coordinator.operator.storage import cluster_objects
-from federation.api import meta, reasons, service
+from federation.api import meta, service
+from federation.api.statuses import reasons
 from federation.kube import errors, stores
-from federation.models import model_uses
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

@@ -14,7 +14,8 @@ from typing import Any
 
 from coordinator.operator.model_services.planning import edge_serving
 from coordinator.operator.storage import cluster_objects, restored_trainings
-from federation.api import reasons, service
+from federation.api import service
+from federation.api.statuses import reasons
 from federation.kube import errors, stores
 from federation.telemetry import logs
 

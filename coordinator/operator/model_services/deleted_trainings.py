@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from coordinator.models import model_store
 from coordinator.operator.model_services.planning import served_models
 from coordinator.operator.storage import finished_records
-from federation.api import reasons, service, training
+from federation.api import service, training
+from federation.api.statuses import reasons
 from federation.kube import stores
-from federation.models import model_store
 
 
 async def trained(

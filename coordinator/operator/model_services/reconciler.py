@@ -18,6 +18,7 @@ from typing import Any
 
 import pydantic
 
+from coordinator.models import model_uses
 from coordinator.operator.model_services import (
     accepted_records,
     ballot_keeper,
@@ -39,9 +40,9 @@ from coordinator.operator.model_services.planning import (
 from coordinator.operator.planning import prerequisites
 from coordinator.operator.sessions import links
 from coordinator.operator.storage import cluster_objects, models_in_use
-from federation.api import conditions, reasons, sentences, service
+from federation.api import sentences, service
+from federation.api.statuses import conditions, reasons
 from federation.kube import client, errors, object_watch, stores
-from federation.models import model_uses
 from federation.runtime import pod_environments, pods
 from federation.serving import reconciler, server_objects
 from federation.telemetry import logs

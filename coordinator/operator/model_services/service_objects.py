@@ -18,7 +18,7 @@ from federation.apps import layout
 from federation.runtime import interface as runtimes
 from federation.runtime import pod_defaults, pods
 from federation.serving import model_sources, server_objects, stopping
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 Object = dict[str, Any]
 

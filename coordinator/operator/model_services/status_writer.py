@@ -7,9 +7,10 @@ import datetime as dt
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from coordinator.operator.kube import events
 from coordinator.operator.model_services.planning import served_versions
-from federation.api import conditions, server_pods
-from federation.kube import errors, events, stores
+from federation.api.statuses import conditions, server_pods
+from federation.kube import errors, stores
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

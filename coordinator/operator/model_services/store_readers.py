@@ -12,7 +12,8 @@ from coordinator.operator.model_services import service_objects
 from coordinator.operator.model_services.planning import served_models
 from coordinator.operator.planning import prerequisites, snapshot
 from coordinator.operator.storage import cluster_objects, restored_trainings
-from federation.api import conditions, server_pods, service
+from federation.api import service
+from federation.api.statuses import conditions, server_pods
 from federation.kube import client, containers, errors, stores
 from federation.runtime import pod_defaults, pod_environments, pods
 from federation.serving import description

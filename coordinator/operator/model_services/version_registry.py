@@ -19,7 +19,8 @@ from coordinator.operator.model_services.planning import served_models, version_
 from coordinator.operator.model_services.store_readers import Unread
 from coordinator.operator.planning import prerequisites
 from coordinator.operator.storage import cluster_objects, restored_trainings
-from federation.api import conditions, reasons, server_pods, service
+from federation.api import service
+from federation.api.statuses import conditions, reasons, server_pods
 from federation.apps import bundle
 from federation.kube import errors, stores
 

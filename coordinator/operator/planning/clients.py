@@ -10,8 +10,10 @@ import dataclasses
 from collections.abc import Mapping, Sequence
 
 from coordinator.operator.planning import retries, snapshot
-from federation.api import client_settings, reasons, sentences
-from federation.wire.assignment_states import AssignmentState
+from federation.api import sentences
+from federation.api.fields import client_settings
+from federation.api.statuses import reasons
+from federation.wire.messages.assignment_states import AssignmentState
 
 _CONNECTED = (reasons.ClusterState.READY, reasons.ClusterState.TRAINING, reasons.ClusterState.REPORTED)
 

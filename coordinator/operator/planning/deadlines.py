@@ -13,7 +13,7 @@ import dataclasses
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.planning import snapshot
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 Reason = reasons.TrainingReason
 

@@ -15,9 +15,9 @@ import dataclasses
 from collections.abc import Mapping
 
 from coordinator.aggregator.rounds import round_rules
+from coordinator.models import training_status
 from coordinator.operator.planning import desired, edge_queues, obstacles, quorums, selection, snapshot
-from federation.api import reasons
-from federation.models import training_status
+from federation.api.statuses import reasons
 
 _WITH_CLIENTS = desired.ACTIVE | {desired.Stage.STOPPING}
 

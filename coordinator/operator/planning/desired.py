@@ -25,10 +25,11 @@ from coordinator.operator.planning import (
     selection,
     snapshot,
 )
-from federation.api import client_settings, reasons
 from federation.api import training as training_api
-from federation.wire import assignments
-from federation.wire.assignment_states import AssignmentState
+from federation.api.fields import client_settings
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
+from federation.wire.messages.assignment_states import AssignmentState
 
 Reason = reasons.TrainingReason
 

@@ -11,8 +11,9 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from federation.models import app_metrics, round_history, training_status
-from federation.models.training_view import Training
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from federation.models import app_metrics, round_history
 from federation.telemetry import metrics
 
 Resource = Mapping[str, Any]

@@ -10,7 +10,8 @@ import dataclasses
 from collections.abc import Sequence
 
 from coordinator.operator.planning import selection, snapshot
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 
 Reason = reasons.TrainingReason
 

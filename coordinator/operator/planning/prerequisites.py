@@ -17,10 +17,12 @@ import urllib.parse
 from collections.abc import Mapping
 from typing import Any, Final
 
+from coordinator.models.training_view import Training
 from coordinator.operator.planning import snapshot
-from federation.api import images, reasons, sentences
+from federation.api import sentences
 from federation.api import training as training_api
-from federation.models.training_view import Training
+from federation.api.owner_rules import images
+from federation.api.statuses import reasons
 
 Reason = reasons.TrainingReason
 

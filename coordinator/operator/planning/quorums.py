@@ -16,11 +16,12 @@ from collections.abc import Collection, Sequence
 
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import instructions, round_rules
+from coordinator.models import training_status
 from coordinator.operator.planning import selection, snapshot
 from coordinator.operator.planning.selection import Membership
-from federation.api import meta, reasons
+from federation.api import meta
 from federation.api import training as training_api
-from federation.models import training_status
+from federation.api.statuses import reasons
 
 State = reasons.ClusterState
 Reason = reasons.ClusterReason

@@ -9,10 +9,11 @@ can continue. Version 0.6.0 wrote none, and has deleted the journal's arrays and
 
 from __future__ import annotations
 
+from coordinator.models import training_status
 from coordinator.operator.planning import runs, snapshot
-from federation.api import conditions, meta, reasons
+from federation.api import meta
 from federation.api import training as training_api
-from federation.models import training_status
+from federation.api.statuses import conditions, reasons
 
 Condition = reasons.TrainingCondition
 Reason = reasons.TrainingReason

@@ -19,11 +19,12 @@ from typing import Any
 import pydantic
 from pydantic.fields import FieldInfo
 
+from coordinator.models import last_copy, training_status
+from coordinator.models.training_view import Training
 from coordinator.operator.planning import run_identity, snapshot
-from federation.api import meta, reasons
+from federation.api import meta
 from federation.api import training as api
-from federation.models import last_copy, training_status
-from federation.models.training_view import Training
+from federation.api.statuses import reasons
 
 _STORED_KEEP_ROUNDS = 3
 _FIXED = frozenset({meta.Change.NEVER, meta.Change.UNTIL_STARTED})

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from coordinator.aggregator import hub_messages
+from coordinator.models import training_status
 from coordinator.operator.planning import (
     clients,
     desired,
@@ -22,18 +23,10 @@ from coordinator.operator.planning import (
     selection,
     snapshot,
 )
-from federation.api import (
-    conditions,
-    ending_words,
-    failures,
-    meta,
-    noiseless_fields,
-    reasons,
-    sentences,
-    training_ending,
-)
+from federation.api import meta, sentences
 from federation.api import training as training_api
-from federation.models import training_status
+from federation.api.fields import noiseless_fields
+from federation.api.statuses import conditions, ending_words, failures, reasons, training_ending
 from federation.policy import rule_losses
 
 Condition = reasons.TrainingCondition

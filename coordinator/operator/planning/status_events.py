@@ -8,9 +8,9 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping
 
-from federation.api import failures, reasons
+from coordinator.models import training_status
+from federation.api.statuses import failures, reasons
 from federation.api.training import ClusterStatus
-from federation.models import training_status
 
 Event = reasons.TrainingEvent
 Phase = reasons.TrainingPhase

@@ -11,9 +11,10 @@ import collections
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any
 
-from federation.api import cluster, conditions, reasons
-from federation.models import training_status
-from federation.models.training_view import Training
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from federation.api import cluster
+from federation.api.statuses import conditions, reasons
 from federation.telemetry import metrics
 from federation.trust import identity
 

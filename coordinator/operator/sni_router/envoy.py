@@ -24,7 +24,7 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.wire import addresses, cloud_metadata
+from federation.wire.network import addresses, cloud_metadata
 
 BOOTSTRAP = "envoy.json"
 LISTENERS = "listeners.json"

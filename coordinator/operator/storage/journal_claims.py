@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Iterator
 
 from coordinator.operator import config
 from coordinator.operator.planning import prerequisites, snapshot
-from federation.api import reasons
 from federation.api import training as training_api
+from federation.api.statuses import reasons
 from federation.kube import stores
 from federation.telemetry import metrics
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 import collections
 from collections.abc import Callable
 
+from coordinator.models import model_uses
 from federation.kube import stores
-from federation.models import model_uses
 
 
 class ModelsInUse:

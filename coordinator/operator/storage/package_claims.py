@@ -11,6 +11,7 @@ import sys
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
+from coordinator.models.training_view import KIND, Training
 from coordinator.operator.planning import prerequisites
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
@@ -19,7 +20,6 @@ from federation.apps import bundle, layout
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.kube import errors, stores
-from federation.models.training_view import KIND, Training
 from federation.telemetry import logs
 
 if TYPE_CHECKING:

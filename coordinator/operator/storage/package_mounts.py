@@ -12,7 +12,7 @@ import pathlib
 from collections.abc import Mapping, Sequence
 
 from coordinator.operator.planning import prerequisites
-from federation.api import gpus
+from federation.api.fields import gpus
 from federation.apps import layout
 from federation.runtime import interface
 

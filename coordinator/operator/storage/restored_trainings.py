@@ -18,11 +18,12 @@ import json
 from collections.abc import Mapping
 from typing import Any
 
+from coordinator.operator.kube import round_history
 from coordinator.operator.planning import run_identity, runs, snapshot
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
 from federation.api import training as training_api
-from federation.kube import errors, round_history, stores
+from federation.kube import errors, stores
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

@@ -17,11 +17,11 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any, Final, Protocol
 
+from coordinator.operator.kube import round_history as stored
 from coordinator.operator.planning import run_identity
 from coordinator.operator.storage import cluster_objects
 from federation.api import meta
 from federation.kube import errors, stores
-from federation.kube import round_history as stored
 from federation.models import round_history
 from federation.telemetry import logs
 
@@ -218,7 +218,7 @@ class _History:
 
 
 class ConfigMaps:
-    """Histories in ConfigMaps, which `federation/kube/round_history.py` reads."""
+    """Histories in ConfigMaps, which `coordinator/operator/kube/round_history.py` reads."""
 
     def __init__(self, api: stores.Store, clock: Callable[[], float] = time.monotonic) -> None:
         """Use a client, which the caller closes. clock: monotonic seconds."""

@@ -10,9 +10,9 @@ import asyncio
 import contextlib
 from collections.abc import Mapping
 
+from coordinator.models.training_view import Training
 from coordinator.operator.storage import cluster_objects
 from federation.kube import errors, stores
-from federation.models.training_view import Training
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)

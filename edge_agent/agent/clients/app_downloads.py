@@ -14,7 +14,7 @@ from typing import Protocol
 
 import grpc.aio
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.apps import bundle, errors
 from federation.runtime import interface, processes
 from federation.system import durable, failpoints

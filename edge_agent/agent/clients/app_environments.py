@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from edge_agent.agent.clients import app_downloads
-from federation.api import reasons, sentences
+from federation.api import sentences
+from federation.api.statuses import reasons
 from federation.apps import bundle, lock_summary
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 class NoEnvironment(Exception):

@@ -18,11 +18,12 @@ from edge_agent.agent import kube_objects
 from edge_agent.agent.datasets import offers
 from edge_agent.client import config
 from edge_agent.policy import decision, rules
-from federation.api import gpus, package_indexes
+from federation.api.fields import gpus, package_indexes
 from federation.runtime import interface
 from federation.runtime import pods as runtime_pods
-from federation.wire import addresses, assignments
 from federation.wire.bandwidth import throttling
+from federation.wire.messages import assignments
+from federation.wire.network import addresses
 
 CONFIG_NAME = "config.json"
 STATE_KEY_NAME = "state.key"

@@ -10,7 +10,7 @@ import itertools
 from collections.abc import Awaitable, Callable, Sequence
 
 from edge_agent.agent.clients import app_environments
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.system import backoff
 from federation.telemetry import logs
 

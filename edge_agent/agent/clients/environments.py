@@ -29,11 +29,12 @@ from edge_agent.agent.clients import (
 from edge_agent.agent.datasets import volumes
 from edge_agent.packages import build_request
 from federation.api import dataset as datasets
-from federation.api import meta, reasons
+from federation.api import meta
+from federation.api.statuses import reasons
 from federation.apps import fetch_progress
 from federation.kube import client, containers, errors
 from federation.runtime import interface, pod_states
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 Reason = reasons.ClusterReason
 

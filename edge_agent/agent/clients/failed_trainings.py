@@ -17,7 +17,7 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.gate import routes
 from federation.system import durable
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

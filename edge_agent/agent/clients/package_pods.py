@@ -15,12 +15,13 @@ from collections.abc import Iterable, Mapping, Sequence
 from edge_agent.agent import kube_objects
 from edge_agent.agent.clients import client_workloads, environment_mounts
 from edge_agent.packages import build_request
-from federation.api import gpus
+from federation.api.fields import gpus
 from federation.apps import layout
 from federation.apps import lock as locks
 from federation.runtime import index_access, interface
-from federation.wire import addresses, assignments
 from federation.wire.bandwidth import schedule
+from federation.wire.messages import assignments
+from federation.wire.network import addresses
 
 LABELS = kube_objects.labels("packages")
 

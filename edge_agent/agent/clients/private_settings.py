@@ -12,7 +12,7 @@ import pathlib
 
 from edge_agent.agent.clients import app_downloads, app_environments
 from federation.apps import bundle, config, errors
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 def check(bundle_store: app_downloads.BundleStore, assignment: assignments.Checked) -> None:

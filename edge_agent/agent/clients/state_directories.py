@@ -15,7 +15,7 @@ from edge_agent.agent.clients import client_workloads, state_ownership
 from edge_agent.client import config as client_config
 from federation.runtime import processes
 from federation.system import durable
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _OWNER_NAME = "owner.json"
 _SAVED_STATES = "state/kept/state-*"

@@ -12,7 +12,7 @@ import json
 from collections.abc import Mapping
 
 from edge_agent.agent.clients import client_workloads
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 CODE_LABEL = "hanse.dev/code"
 

@@ -18,12 +18,12 @@ from typing import Any
 from edge_agent.agent import kube_objects
 from edge_agent.agent.datasets import buckets, volume_states
 from federation.api import dataset as datasets
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.kube import client, errors
 from federation.runtime import interface, pods
 from federation.system import backoff
 from federation.telemetry import logs
-from federation.wire import addresses, name_resolution, proxies
+from federation.wire.network import addresses, name_resolution, proxies
 
 _log = logs.get_logger(__name__)
 

@@ -23,7 +23,7 @@ from federation.api import dataset as api
 from federation.api import meta, sentences
 from federation.models import object_stores
 from federation.runtime import interface
-from federation.wire import addresses, cloud_metadata, proxies
+from federation.wire.network import addresses, cloud_metadata, proxies
 
 FETCHED_ANNOTATION = "hanse.dev/fetched"
 """The annotation on a complete claim: the number of objects and bytes, as JSON."""

@@ -19,7 +19,8 @@ from edge_agent.parts import person_lines
 from edge_agent.policy import overlaps, private_data, sources
 from edge_agent.policy.privacy import budget
 from federation.api import dataset as api
-from federation.api import dataset_privacy, manifests, meta, sentences
+from federation.api import manifests, meta, sentences
+from federation.api.owner_rules import dataset_privacy
 from federation.apps import owner_settings
 from federation.runtime import interface
 

@@ -2,7 +2,7 @@
 
 import dataclasses
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 Reason = reasons.EdgeDatasetReason
 

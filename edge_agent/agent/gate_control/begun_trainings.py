@@ -21,7 +21,7 @@ from edge_agent.policy import decision, kept_approvals
 from federation.api import policy
 from federation.system import durable
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

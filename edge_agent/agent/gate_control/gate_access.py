@@ -16,7 +16,7 @@ from edge_agent.policy import decision
 from federation.runtime import processes
 from federation.system import durable
 from federation.trust import directory
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 def interpret_hold(

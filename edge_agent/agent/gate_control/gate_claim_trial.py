@@ -14,7 +14,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from edge_agent.agent import kube_objects
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.api.text import untrusted_text
 from federation.kube import client, errors
 from federation.runtime import pod_defaults, pod_environments, pods

@@ -12,7 +12,7 @@ from edge_agent.gate import config as gate_config
 from federation.runtime import processes, variables
 from federation.system import backoff, forkserver, interpreter, operating_system
 from federation.telemetry import logs
-from federation.wire import addresses
+from federation.wire.network import addresses
 
 _log = logs.get_logger(__name__)
 

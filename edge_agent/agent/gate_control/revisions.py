@@ -19,7 +19,7 @@ from edge_agent.agent.datasets import offers
 from edge_agent.gate import routes
 from federation.system import durable
 from federation.telemetry import logs
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

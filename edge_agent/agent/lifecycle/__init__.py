@@ -21,7 +21,7 @@ from edge_agent.agent.lifecycle import hub_view, idling, machine, wording
 from edge_agent.agent.lifecycle.entries import Assignment
 from edge_agent.agent.lifecycle.restarts import FORGIVEN_DISRUPTIONS, STABLE_SECONDS
 from edge_agent.agent.lifecycle.states import TRANSITIONS, Preparing, Restarting, State, Trigger
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 __all__ = [
     "FORGIVEN_DISRUPTIONS",

@@ -9,8 +9,8 @@ from edge_agent.agent.clients import setups
 from edge_agent.agent.lifecycle import idling, outcomes, public_facts, restarts, states
 from edge_agent.agent.lifecycle.states import State
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.wire import assignments
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 
 Assignment = assignments.Checked
 

@@ -15,9 +15,9 @@ from edge_agent.agent.lifecycle.entries import Entry
 from edge_agent.agent.lifecycle.outcomes import Step
 from edge_agent.agent.lifecycle.states import Phase, State
 from edge_agent.policy import decision
-from federation.api.reasons import ClusterReason
+from federation.api.statuses.reasons import ClusterReason
 from federation.policy import rule_losses
-from federation.wire.assignment_states import AssignmentState
+from federation.wire.messages.assignment_states import AssignmentState
 
 
 @dataclasses.dataclass(slots=True)

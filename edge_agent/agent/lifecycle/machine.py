@@ -14,9 +14,9 @@ from edge_agent.agent.lifecycle.outcomes import Step
 from edge_agent.agent.lifecycle.states import State, Trigger
 from edge_agent.gate.observations import Obstacle
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.wire import assignments
-from federation.wire.assignment_fields import OnChange
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
+from federation.wire.messages.assignment_fields import OnChange
 
 _TOWARDS_A_RESTART = (State.RESTARTING, State.PREPARING, State.READY, State.RUNNING)
 

@@ -12,8 +12,8 @@ import dataclasses
 
 from edge_agent.agent import events, instructions
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.wire.assignment_states import AssignmentState
+from federation.api.statuses import reasons
+from federation.wire.messages.assignment_states import AssignmentState
 
 AWAITS_RESUME = "prepared; waits until the training resumes"
 

@@ -30,7 +30,7 @@ from typing import ClassVar, Literal
 
 from edge_agent.agent import events
 from edge_agent.policy import decision as policy
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 class State(enum.Enum):

@@ -12,7 +12,7 @@ from typing import Any
 
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import machine_paths
-from federation.runtime.sandboxes import bubblewrap
+from edge_agent.sandboxes import bubblewrap
 from federation.system import strict_paths
 
 _OF_THE_SYSTEM = ("/proc", "/sys", "/dev/pts", "/etc/passwd", "/run/systemd", "/run/user")

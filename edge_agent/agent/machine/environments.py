@@ -17,14 +17,16 @@ from edge_agent.agent import config as configs
 from edge_agent.agent.clients import app_environments, environment_turns
 from edge_agent.agent.machine import machine_paths
 from edge_agent.packages import build_request
-from federation.api import meta, reasons
+from edge_agent.sandboxes import runtime as sandboxes
+from federation.api import meta
+from federation.api.statuses import reasons
 from federation.apps import fetch_progress, image_probe, layout
 from federation.apps import lock as locks
 from federation.runtime import interface, processes
-from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import interpreter
-from federation.wire import addresses, assignments, proxies
 from federation.wire.bandwidth import throttling
+from federation.wire.messages import assignments
+from federation.wire.network import addresses, proxies
 
 _NAME, _REQUEST_FILE, _IMAGE, _OUTCOME = "packages", "order.json", "image.json", "outcome.json"
 _Reason = reasons.ClusterReason

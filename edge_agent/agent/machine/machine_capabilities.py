@@ -6,8 +6,9 @@ import pydantic
 
 from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision, rules
-from federation.api import meta, reasons, sentences
-from federation.wire import assignments
+from federation.api import meta, sentences
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 
 _Reason = reasons.ClusterReason
 _IN_CGROUPS = {"cpu", "memory"}

@@ -17,7 +17,8 @@ import pydantic
 
 from edge_agent.agent.machine import data_checks, machine_paths
 from edge_agent.agent.owner import owner_files
-from federation.api import dataset, errors, manifests, meta, policy, validation
+from federation.api import dataset, errors, manifests, meta, policy
+from federation.api.schemas import validation
 from federation.system import durable, strict_paths
 from federation.telemetry import logs
 

@@ -8,12 +8,13 @@ import contextlib
 import dataclasses
 from collections.abc import Iterable
 
+from edge_agent.audit import writer
 from edge_agent.policy import decision, summaries
 from edge_agent.policy.privacy import accountant
-from federation.api import approvals
-from federation.audit import events, writer
+from federation.api.owner_rules import approvals
+from federation.audit import events
 from federation.telemetry import logs
-from federation.wire import assignments, served_models
+from federation.wire.messages import assignments, served_models
 
 _log = logs.get_logger(__name__)
 

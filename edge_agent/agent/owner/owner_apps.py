@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Sequence
 
 from edge_agent.agent import kube_objects
 from edge_agent.agent.clients import app_downloads
-from federation.api import approvals
+from federation.api.owner_rules import approvals
 from federation.kube import client, errors
 from federation.system import tasks
 from federation.telemetry import logs

@@ -15,7 +15,8 @@ import shutil
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
 from edge_agent.agent.owner import owner_metrics, owner_objects, owner_webhook
-from federation.api import approvals, dataset_privacy, meta, sentences
+from federation.api import meta, sentences
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.api.text import untrusted_text
 from federation.audit import events, files
 from federation.kube import client, errors

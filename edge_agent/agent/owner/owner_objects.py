@@ -15,9 +15,12 @@ from typing import Any, TypeVar
 from edge_agent.agent.datasets import buckets, offers, volume_states, volumes
 from edge_agent.agent.owner import owner_files
 from edge_agent.policy import overlaps, rules, sources
-from federation.api import approvals, conditions, errors, meta, reasons, sentences, validation
 from federation.api import dataset as datasets
+from federation.api import errors, meta, sentences
 from federation.api import policy as policies
+from federation.api.owner_rules import approvals
+from federation.api.schemas import validation
+from federation.api.statuses import conditions, reasons
 
 Reason = reasons.EdgeDatasetReason
 Condition = reasons.EdgeDatasetCondition

@@ -14,8 +14,8 @@ import pydantic
 
 from edge_agent.agent.clients import app_downloads
 from edge_agent.agent.owner import owner_files, owner_webhook
-from federation.api import approvals, dataset_privacy
 from federation.api.dataset import ClientUse
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.system import durable, tasks
 from federation.telemetry import logs
 

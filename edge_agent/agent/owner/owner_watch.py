@@ -15,12 +15,12 @@ from collections.abc import Callable, Mapping, Sequence
 
 from edge_agent.agent.datasets import bucket_claims, offers, volume_states
 from edge_agent.agent.owner import owner_events, owner_files, owner_objects
+from edge_agent.gate import gate_key
 from edge_agent.policy import sources
-from federation import gate_key
-from federation.api import approvals, dataset_privacy
 from federation.api import dataset as datasets
 from federation.api import policy as policies
 from federation.api.dataset import ClientUse
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.audit import files as audit_files
 from federation.kube import client, errors, object_watch
 from federation.runtime import jobs, pods

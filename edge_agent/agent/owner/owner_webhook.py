@@ -17,7 +17,8 @@ import urllib.parse
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
-from federation.api import approvals, dataset, dataset_privacy
+from federation.api import dataset
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.api.text import typing_slips
 from federation.audit import events, files
 from federation.kube import errors, stores

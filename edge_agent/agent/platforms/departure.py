@@ -12,7 +12,8 @@ import contextlib
 import enum
 
 from edge_agent.agent import hub_link as links
-from federation.api import conditions, leaving
+from federation.api import leaving
+from federation.api.statuses import conditions
 from federation.kube import client, errors
 from federation.telemetry import logs
 from federation.wire import denials

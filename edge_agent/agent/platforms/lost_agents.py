@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import contextlib
 
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.kube import client, errors
 from federation.telemetry import logs
 

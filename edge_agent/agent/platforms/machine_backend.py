@@ -33,13 +33,14 @@ from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
-from federation.api import approvals, reasons
+from edge_agent.sandboxes import runtime as sandboxes
+from federation.api.owner_rules import approvals
+from federation.api.statuses import reasons
 from federation.apps import layout
 from federation.runtime import interface, processes
-from federation.runtime.sandboxes import runtime as sandboxes
 from federation.telemetry import logs
-from federation.wire import assignments
 from federation.wire.bandwidth import throttling
+from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 

@@ -39,8 +39,9 @@ from federation.runtime import pods as runtime_pods
 from federation.system import tasks
 from federation.telemetry import logs
 from federation.trust import credentials as trust
-from federation.wire import addresses, denials, proxies
+from federation.wire import denials
 from federation.wire.bandwidth import throttling
+from federation.wire.network import addresses, proxies
 
 _log = logs.get_logger(__name__)
 

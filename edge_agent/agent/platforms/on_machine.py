@@ -23,13 +23,13 @@ from edge_agent.agent.machine import agent_status, data_checks, disk, machine_ca
 from edge_agent.agent.owner import owner_files, owner_webhook
 from edge_agent.agent.platforms import departure, machine_backend, on_processes
 from edge_agent.gate import config as gate_config
+from edge_agent.gate import gate_key
 from edge_agent.policy.privacy import budget
-from federation import gate_key
+from edge_agent.sandboxes import cgroups
+from edge_agent.sandboxes import runtime as sandboxes
 from federation.api import meta
 from federation.audit import files as audit_files
 from federation.runtime import interface, processes
-from federation.runtime.sandboxes import cgroups
-from federation.runtime.sandboxes import runtime as sandboxes
 from federation.system import durable, tasks, version
 from federation.telemetry import logs
 from federation.wire.bandwidth import throttling

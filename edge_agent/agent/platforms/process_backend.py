@@ -21,10 +21,10 @@ from edge_agent.client import config as client_config
 from edge_agent.gate import local_certificates
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
-from federation.api import approvals, dataset_privacy
 from federation.api.dataset import ClientUse
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.runtime import interface, processes
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 class ProcessBackend(backends.Backend):

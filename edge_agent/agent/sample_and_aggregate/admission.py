@@ -21,9 +21,11 @@ from edge_agent.gate import routes
 from edge_agent.gate.privacy import budget_file
 from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import dataset_privacy, reasons, sentences
+from federation.api import sentences
+from federation.api.owner_rules import dataset_privacy
+from federation.api.statuses import reasons
 from federation.system import durable
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 _Reason = reasons.ClusterReason
 

@@ -7,8 +7,8 @@ import json
 from collections.abc import Mapping, Sequence
 
 from edge_agent.agent.serving import choice
-from federation.api import kept_models
-from federation.wire import assignments, served_models
+from federation.api.statuses import kept_models
+from federation.wire.messages import assignments, served_models
 
 
 def digest_code(assignment: assignments.Assignment) -> str:

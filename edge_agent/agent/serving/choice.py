@@ -16,8 +16,10 @@ from collections.abc import Mapping
 
 import pydantic
 
-from federation.api import app_packages, reasons, sentences
-from federation.wire import served_models
+from federation.api import sentences
+from federation.api.owner_rules import app_packages
+from federation.api.statuses import reasons
+from federation.wire.messages import served_models
 
 State = reasons.ServingState
 Verdict = reasons.Verdict

@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import dataclasses
 
-from federation.api import reasons
-from federation.wire import served_models
+from federation.api.statuses import reasons
+from federation.wire.messages import served_models
 
 State = reasons.ServingState
 

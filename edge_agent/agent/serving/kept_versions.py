@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from edge_agent.agent.serving import bookkeeping, choice
 from edge_agent.policy import decision, kept_approvals
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 
 def take_over(

@@ -30,14 +30,14 @@ from edge_agent.agent.serving import (
 )
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision, kept_approvals
-from federation.api import conditions, kept_models, reasons
+from federation.api.statuses import conditions, kept_models, reasons
 from federation.kube import client, errors, stores
 from federation.runtime import interface, pod_environments
 from federation.runtime import pods as runtime_pods
 from federation.serving import deployments, reconciler
 from federation.system import tasks
 from federation.telemetry import logs
-from federation.wire import assignments, served_models
+from federation.wire.messages import assignments, served_models
 
 _log = logs.get_logger(__name__)
 

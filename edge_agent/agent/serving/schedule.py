@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 State = reasons.ServingState
 

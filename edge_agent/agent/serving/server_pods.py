@@ -16,7 +16,7 @@ from federation.api import service
 from federation.runtime import interface, pod_defaults
 from federation.runtime import pods as runtime_pods
 from federation.serving import model_sources, server_objects
-from federation.wire import served_models
+from federation.wire.messages import served_models
 
 ASKING_LABEL = "hanse.dev/asks-models"
 """A label of namespaces whose pods may send requests, with the value `true`."""

@@ -22,8 +22,9 @@ from edge_agent.client import loading
 from edge_agent.client.ranks import agreement
 from federation.flower import arrays as flower_arrays
 from federation.system import operating_system
-from federation.wire import codec, limits
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec
 
 
 @dataclasses.dataclass(frozen=True)

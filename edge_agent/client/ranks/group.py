@@ -23,9 +23,10 @@ from typing import Final, NoReturn
 
 from flwr.app import Context, Error, Message, RecordDict
 
-from edge_agent.client import app_output, worker
+from edge_agent.client import worker
+from edge_agent.client.connection import app_output
 from edge_agent.client.ranks import agreement, channel, launcher
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.apps import declared_records, scripts
 from federation.apps import errors as app_errors
 from federation.flower import host

@@ -14,16 +14,12 @@ from typing import Any, Final, cast
 
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client import (
-    app_generators,
-    app_output,
-    error_texts,
-    garbage,
-    loading,
-    saved_generators,
-    worker,
-)
+from edge_agent.client import loading, worker
+from edge_agent.client.connection import app_output
+from edge_agent.client.health import garbage
 from edge_agent.client.ranks import agreement, channel, stacks
+from edge_agent.client.replies import error_texts
+from edge_agent.client.state import app_generators, saved_generators
 from federation.apps import breakpoints, declared_records
 from federation.apps import errors as app_errors
 from federation.flower import host, older_clients, randomness

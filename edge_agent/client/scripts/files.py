@@ -37,9 +37,9 @@ from typing import Any, Final
 
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client import app_copy, saved_state
 from edge_agent.client.scripts import arranging, copies, listings, losses
 from edge_agent.client.scripts.listings import OPEN_LOG, REMOVED, Listing
+from edge_agent.client.state import app_copy, saved_state
 from federation.system import durable
 from federation.telemetry import logs
 

@@ -16,7 +16,7 @@ import numpy as np
 
 from edge_agent.client.scripts import library_state
 from federation.flower import object_state, outside_state
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 _VALUES_AT_ONCE: Final = 256 * 1024
 

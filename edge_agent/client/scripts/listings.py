@@ -13,8 +13,8 @@ import time
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from edge_agent.client.directory_sync import Stamp
-from federation.wire import digests
+from edge_agent.client.state.directory_sync import Stamp
+from federation.wire.encoding import digests
 
 
 class Entry(NamedTuple):

@@ -18,8 +18,8 @@ from typing import Final
 
 import pydantic
 
-from edge_agent.client import app_copy
 from edge_agent.client.scripts import variables
+from edge_agent.client.state import app_copy
 from federation.system import durable
 from federation.telemetry import logs
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from flwr.app import Context, Message
 
-from edge_agent.client import link, saved_generators, shutdown, startup
+from edge_agent.client import shutdown, startup
+from edge_agent.client.connection import link
 from edge_agent.client.scripts import environment, losses, rehearsal
-from federation.api import ending_words
+from edge_agent.client.state import saved_generators
+from federation.api.statuses import ending_words
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason
 

@@ -31,8 +31,9 @@ from typing import Any, Final
 import numpy as np
 from flwr.app import Array, ConfigRecord, Context, Message
 
-from edge_agent.client import module_variables, saved_state, shutdown
+from edge_agent.client import shutdown
 from edge_agent.client.scripts import large_values, library_state, losses
+from edge_agent.client.state import module_variables, saved_state
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason

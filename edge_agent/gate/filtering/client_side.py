@@ -14,8 +14,10 @@ from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filters import replies
 from federation.system import tasks
 from federation.system.version import VERSION
-from federation.wire import codec, denials, frames, limits, outbox, protocol
+from federation.wire import denials, limits, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import outbox
 
 POLL_SECONDS = 1.0
 

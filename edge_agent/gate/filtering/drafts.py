@@ -14,11 +14,13 @@ import numpy.typing as npt
 
 from edge_agent.gate.filtering import notices, reading
 from edge_agent.gate.filters import replies
-from federation.api import release as api
+from federation.api.owner_rules import release as api
 from federation.api.text import globs
 from federation.masks import messages as mask_messages
-from federation.wire import codec, limits, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec
+from federation.wire.streams import outbox
 
 WITHHELD = api.WITHHELD
 """All that the hub learns about a cause that the app or the data can influence."""

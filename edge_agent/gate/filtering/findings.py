@@ -13,13 +13,14 @@ from collections.abc import Iterable
 import numpy as np
 import pydantic
 
+from edge_agent.audit import privacy_records
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
-from federation.api import dataset_privacy, sentences
-from federation.api import release as api
-from federation.audit import privacy_records
-from federation.wire import codec
+from federation.api import sentences
+from federation.api.owner_rules import dataset_privacy
+from federation.api.owner_rules import release as api
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 _NOUNS = {"arrays": "array", "metrics": "metric", "other_values": "other value"}
 _NUMBERS = ("integer", "large_integer", "real")

@@ -15,9 +15,11 @@ from edge_agent.gate.filtering import spool as spools
 from federation.system import tasks
 from federation.system.version import VERSION
 from federation.trust import calls
-from federation.wire import codec, frames, limits, outbox, pacing, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits, protocol
 from federation.wire.bandwidth import announcement, rates
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import outbox, pacing
 
 
 class HubSide:

@@ -13,8 +13,10 @@ from collections.abc import Callable, Mapping
 
 from edge_agent.gate.filtering import drafts, message_files
 from federation.system import durable
-from federation.wire import codec, frames, limits, transfers
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import transfers
 
 LIMITS = limits.MessageLimits(header_bytes=2 * 1024**2)
 """A parsed header takes ten times its length, and all routes share the gate's memory. This has room for

@@ -23,8 +23,8 @@ from google.protobuf import message as protobuf_message
 
 from edge_agent.gate.filtering import drafts
 from federation.system import durable
-from federation.wire import codec, digests
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, digests
 
 _MAGIC = b"HNG1"
 _END = struct.Struct(">4sII")

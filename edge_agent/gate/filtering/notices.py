@@ -14,8 +14,8 @@ import numpy as np
 
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
-from federation.api import release as api
-from federation.wire import codec
+from federation.api.owner_rules import release as api
+from federation.wire.encoding import codec
 
 _NEAR_LIMIT = 0.98
 

@@ -11,13 +11,13 @@ import numpy as np
 import numpy.typing as npt
 
 from edge_agent.gate.filters import replies
-from federation.api import dataset_privacy
-from federation.api import release as api
+from federation.api.owner_rules import dataset_privacy
+from federation.api.owner_rules import release as api
 from federation.api.text import globs
 from federation.masks import messages as mask_messages
 from federation.masks import rules
-from federation.wire import codec, npy
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy
 
 _ROUND_KEY = "server-round"
 _OLDER_METHODS = ("fit", "evaluate")

@@ -24,6 +24,7 @@ import pathlib
 import threading
 from collections.abc import Sequence
 
+from edge_agent.audit import writer
 from edge_agent.gate import data_changes, holds, routes, sessions
 from edge_agent.gate.filtering import (
     approval_counts,
@@ -39,12 +40,13 @@ from edge_agent.gate.filtering import (
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filtering import steps as step_types
 from edge_agent.gate.filters import chain, replies
-from federation.api import release as api
-from federation.audit import events, writer
+from federation.api.owner_rules import release as api
+from federation.audit import events
 from federation.system import durable, paused_clock, paused_deadlines, strict_paths, tasks
 from federation.telemetry import logs
-from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
+from federation.wire.streams import outbox
 
 _log = logs.get_logger(__name__)
 

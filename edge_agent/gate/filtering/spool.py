@@ -23,8 +23,8 @@ from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
 from federation.system import durable, strict_paths
 from federation.telemetry import logs
-from federation.wire import digests
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import digests
 
 _log = logs.get_logger(__name__)
 

@@ -12,7 +12,9 @@ from __future__ import annotations
 from edge_agent.gate.filtering import spool as spools
 from edge_agent.gate.filters import replies
 from federation.wire import hanse_pb2 as pb
-from federation.wire import limits, outbox, state_marks
+from federation.wire import limits
+from federation.wire.messages import state_marks
+from federation.wire.streams import outbox
 
 
 def check(spool: spools.Spool) -> None:

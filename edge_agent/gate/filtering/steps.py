@@ -8,11 +8,11 @@ from typing import TypeAlias
 
 from edge_agent.gate.filtering import drafts, reading
 from edge_agent.gate.filters import chain, replies
-from federation.api import release
-from federation.api.training_privacy import NoiseReason
+from federation.api.owner_rules import release
+from federation.api.statuses.training_privacy import NoiseReason
 from federation.masks import messages as mask_messages
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 Ask: TypeAlias = Callable[[int], Awaitable[replies.Reply | None]]
 """Gives the message to the copy with this number, from 0, and returns its filtered reply. None: it failed,

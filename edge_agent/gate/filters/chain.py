@@ -20,7 +20,7 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 
 from edge_agent.gate.filters import replies, standard
-from federation.api import release as api
+from federation.api.owner_rules import release as api
 
 ENTRY_POINT_GROUP = "hanse.filters"
 

@@ -18,9 +18,9 @@ from typing import Any, TypeAlias
 import numpy as np
 import numpy.typing as npt
 
-from federation.audit import privacy_records
-from federation.wire import codec
+from edge_agent.audit import privacy_records
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 
 BLOCK_VALUES = 128 * 1024
 

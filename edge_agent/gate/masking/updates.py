@@ -12,8 +12,8 @@ import numpy as np
 from edge_agent.gate.filtering import drafts
 from edge_agent.gate.filters import replies
 from federation.masks import messages, ring
-from federation.wire import codec, digests, npy
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, digests, npy
 
 Content = Iterable[codec.Buffer]
 

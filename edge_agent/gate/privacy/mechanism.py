@@ -19,7 +19,7 @@ import numpy.typing as npt
 
 from edge_agent.gate.filters import replies
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from federation.wire import hanse_pb2 as pb
 
 SENSITIVITY = 2 * integer_grid.STEPS

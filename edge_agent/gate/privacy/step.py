@@ -20,17 +20,17 @@ from collections.abc import Sequence
 
 import numpy as np
 
+from edge_agent.audit import privacy_records
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading, steps, waiting
 from edge_agent.gate.filters import chain, replies, standard
 from edge_agent.gate.privacy import attempts, budget_file, mechanism, trainer, turns
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.api import dataset_privacy, release
-from federation.api.training_privacy import NoiseReason
-from federation.audit import privacy_records
+from federation.api.owner_rules import dataset_privacy, release
+from federation.api.statuses.training_privacy import NoiseReason
 from federation.masks import messages as mask_messages
 from federation.system import durable
-from federation.wire import codec
+from federation.wire.encoding import codec
 
 MAXIMUM_VALUES = 1 << 20
 """A sum is held in memory. Noise would destroy a model of this size anyway."""

@@ -20,7 +20,7 @@ from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism
 from edge_agent.policy.privacy import integer_grid
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 MAXIMUM_MESSAGE_BYTES = 16 * 2**20
 """With larger messages, the hub could fill the trainer's memory until one person decides whether it fails."""

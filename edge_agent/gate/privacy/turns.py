@@ -23,7 +23,7 @@ from edge_agent.gate.filtering import steps
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from federation.system import paused_deadlines
 from federation.telemetry import logs
 from federation.telemetry.log_reasons import LogReason

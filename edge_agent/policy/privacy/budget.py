@@ -14,7 +14,7 @@ from typing import Annotated, Literal
 import pydantic
 
 from edge_agent.policy.privacy import accountant
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 FILE = "privacy/budgets.json"
 """The `Ledger` in the gate's state directory."""

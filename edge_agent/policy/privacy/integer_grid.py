@@ -13,7 +13,7 @@ import math
 import numpy as np
 import numpy.typing as npt
 
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 Integers = npt.NDArray[np.int64]
 Reals = npt.NDArray[np.float64]

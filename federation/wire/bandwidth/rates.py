@@ -10,7 +10,8 @@ import re
 from collections.abc import Sequence
 from typing import Any, Final
 
-from federation.wire import keepalive, limits
+from federation.wire import limits
+from federation.wire.network import keepalive
 
 NONE: Final = "none"
 _PATTERN: Final = r"([0-9]{1,9}(?:\.[0-9]{1,6})?) ?([kKMG]|[mg](?=[bB]it))(?:[bB]it|[bB]it/s|bps|b/s)?"

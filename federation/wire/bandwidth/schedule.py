@@ -15,8 +15,8 @@ import threading
 from collections.abc import Iterator
 from typing import Final
 
-from federation.wire import addresses
 from federation.wire.bandwidth import rates, throttling
+from federation.wire.network import addresses
 
 PORT: Final = 8446
 """Of the agent's pod, for its gate and for the pod that fetches packages."""

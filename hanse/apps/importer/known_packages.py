@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from packaging.utils import canonicalize_name
 
-from hanse.apps import stock_images
+from hanse.apps.packages import stock_images
 
 _NAMED_LIKE_THEIR_MODULE = frozenset({
     "accelerate", "albumentations", "boto3", "catboost", "datasets", "einops", "evaluate", "flask", "flax",

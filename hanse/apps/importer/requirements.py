@@ -21,8 +21,8 @@ from packaging.utils import canonicalize_name
 from federation.api import sentences
 from federation.api.text import saved_text
 from federation.apps import bundle, config, flower_versions
-from hanse.apps import stock_images
 from hanse.apps.importer import known_packages
+from hanse.apps.packages import stock_images
 
 FILE = "requirements.txt"
 

@@ -12,12 +12,12 @@ import typer
 
 from federation.api import sentences
 from federation.system import durable
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
-from hanse.session.errors import Refused
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 
 if TYPE_CHECKING:
-    from hanse.backup import archives
+    from hanse.upkeep.backup import archives
 
 VARIABLE = "HANSE_PASSPHRASE"
 MINIMUM_CHARACTERS, MAXIMUM_CHARACTERS = 12, 1024
@@ -47,7 +47,7 @@ def export(
         hanse export hub.hanse --context old
     """
     session = options.session()
-    from hanse.backup import archives, exporting
+    from hanse.upkeep.backup import archives, exporting
 
     if os.path.lexists(file):
         raise Refused(f"{file} exists; choose a new file")
@@ -99,7 +99,7 @@ def import_(
         hanse import hub.hanse --context new
     """
     session = options.session()
-    from hanse.backup import archives, exporting, importing
+    from hanse.upkeep.backup import archives, exporting, importing
 
     archive = archives.unseal(archives.read(file), _passphrase(passphrase_file, is_new=False))
     plan = session.run(importing.plan, archive, namespace, may_restart=restart_unfinished)

@@ -7,7 +7,7 @@ import sys
 import traceback
 
 from hanse.cli.common import output
-from hanse.display import log_events
+from hanse.common.display import log_events
 
 
 def to_stderr() -> None:

@@ -8,8 +8,8 @@ from collections.abc import Iterator
 import typer
 
 from hanse.cli.common import output
-from hanse.session import errors, suggestions
-from hanse.session.session import NoKubeconfig
+from hanse.common.session import errors, suggestions
+from hanse.common.session.session import NoKubeconfig
 
 _ABOUT_RUNS = frozenset({"trainings", "models", "runs", "watch", "logs", "report", "serve", "journal"})
 """A user who types these commands without a cluster may mean a simulation."""

@@ -9,8 +9,8 @@ from typing import Annotated, Any, TypeVar
 import typer
 
 from hanse.cli.common import output
-from hanse.display import tables
-from hanse.session.errors import Refused
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 
 _T = TypeVar("_T")
 

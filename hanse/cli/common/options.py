@@ -13,11 +13,11 @@ from rich.console import Console
 
 from federation.apps import fetch_progress
 from hanse.cli.common import output
-from hanse.session.reporter import Reporter
-from hanse.session.session import Session
+from hanse.common.session.reporter import Reporter
+from hanse.common.session.session import Session
 
 if TYPE_CHECKING:  # it imports the types of all resources, for which most commands need not wait
-    from hanse.display import view
+    from hanse.common.display import view
 
 HubNamespace = Annotated[
     str, typer.Option("-n", "--namespace", metavar="NAMESPACE", help="The hub's namespace.")
@@ -143,7 +143,7 @@ class _Terminal(Reporter):
     def transfer(self, title: str, total_bytes: int) -> Iterator[Callable[[int], None]]:
         from rich import progress
 
-        from hanse.display import view
+        from hanse.common.display import view
 
         console = Console(stderr=True)
         if not console.is_terminal:
@@ -154,7 +154,7 @@ class _Terminal(Reporter):
             yield functools.partial(bar.advance, bar.add_task(title, total=total_bytes))
 
     def training(self, *, starts_edges: bool) -> view.View:
-        from hanse.display import view
+        from hanse.common.display import view
 
         return view.for_console(
             self._console, starts_edges=starts_edges, is_verbose=output.is_set(output.VERBOSE)

@@ -14,8 +14,8 @@ import typer
 from rich.console import Console
 
 from federation.api.user_errors import Refused
-from hanse.display import json_text, tables
-from hanse.session import suggestions
+from hanse.common.display import json_text, tables
+from hanse.common.session import suggestions
 
 CANNOT_START = 2
 FAILED = 1

@@ -8,8 +8,8 @@ from typing import Any
 import click
 import typer
 
-from hanse.session import time_spans
-from hanse.session.errors import Refused
+from hanse.common.session import time_spans
+from hanse.common.session.errors import Refused
 
 
 class Duration(click.ParamType):  # type: ignore[type-arg]  # generic only in newer versions of click

@@ -10,11 +10,11 @@ import typer
 
 from federation.api import sentences
 from hanse.cli.common import help_pages, options, output
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.audit import budgets as edge_budgets
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 EPSILONS = (1.0, 3.0, 10.0)
 RUNS = 5

@@ -12,11 +12,11 @@ import typer
 from federation.api import sentences
 from federation.apps.comparison.dataset_statistics import grouping
 from federation.models import data_use
-from hanse import comparisons
 from hanse.cli.common import options, output, times
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.projects import comparisons
 from hanse.results import column_orders
-from hanse.session.errors import Refused
 
 _PAIRS: Final = 10
 """How many pairs of clusters are shown without `-o wide`."""

@@ -10,9 +10,9 @@ import typer
 from federation.api import training as training_api
 from hanse.apps import packing
 from hanse.cli.common import options, output
-from hanse.display import tables
-from hanse.hub import offers, selectors
-from hanse.session.errors import Refused
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.hub.submitting import offers, selectors
 
 
 def find(

@@ -13,8 +13,8 @@ import typer
 
 from hanse.cli.common import groups, listings, options
 from hanse.cli.dataset import budgets, dataset_comparison, dataset_finder, machine_offers, reloads, uploads
-from hanse.display import tables
-from hanse.hub import offers, selectors
+from hanse.common.display import tables
+from hanse.hub.submitting import offers, selectors
 
 app = groups.group(
     "datasets",

@@ -12,14 +12,14 @@ import typer
 from federation.analytics.reader import notation
 from federation.api import dataset, meta
 from federation.api.text import yaml_text
-from hanse.analytics import column_advice
+from hanse.apps.analytics import column_advice
 from hanse.cli.common import help_pages, options, output
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 from hanse.edge import machines
 from hanse.edge.datasets import proposals
 from hanse.edge.keys import gates
-from hanse.edge.membership import edge_manifests
-from hanse.session.errors import Refused
+from hanse.installation import edge_manifests
 
 
 @help_pages.grouped({"Privacy": "--person --allow --deny --share-noise"})
@@ -88,7 +88,7 @@ def offer(
         # Offer a directory on a standalone edge
         hanse datasets offer heart-disease /srv/heart --examples 123
     """
-    from hanse.machine import offering
+    from hanse.edge.machine import offering
 
     node_config = {}
     for key, equals, value in (setting.partition("=") for setting in settings or ()):

@@ -10,7 +10,7 @@ from federation.api import sentences
 from hanse.cli.common import options, output
 from hanse.edge import access
 from hanse.edge.datasets import reloads
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 
 
 def reload(

@@ -9,7 +9,7 @@ import typer
 
 from hanse.cli.common import options, output
 from hanse.edge.datasets import uploads
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 
 
 def upload(

@@ -11,13 +11,13 @@ from typing import Annotated, Any
 import typer
 
 from federation.api import sentences
-from hanse.api_server import kube_api
 from hanse.cli.common import help_pages, options, output, times
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import access
-from hanse.edge.membership import edge_manifests
 from hanse.edge.reviews import approvals, hidden_text
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import edge_manifests
 
 
 @help_pages.grouped(

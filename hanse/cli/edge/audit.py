@@ -11,13 +11,14 @@ from typing import Annotated, Any
 
 import typer
 
+from edge_agent.audit import verification
 from federation.api import sentences
-from federation.audit import events, verification
-from hanse.api_server import kube_api
+from federation.audit import events
 from hanse.cli.common import groups, help_pages, options, output, times
-from hanse.display import tables
+from hanse.common.api_server import kube_api
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 from hanse.edge.audit import audit_logs, audit_sources
-from hanse.session.errors import Refused
 
 app = groups.group(
     "audit",

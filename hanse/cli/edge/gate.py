@@ -8,9 +8,9 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import groups, options, output
-from hanse.display import tables
+from hanse.common.display import tables
 from hanse.edge.keys import gate_keys, gates, known_keys
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 
 app = groups.group(
     "gate",

@@ -9,7 +9,8 @@ import typer
 
 from hanse.cli.common import options, output, times
 from hanse.edge import machines
-from hanse.edge.membership import edge_manifests, leave_notice, leaving
+from hanse.edge.membership import leave_notice, leaving
+from hanse.installation import edge_manifests
 
 
 def leave(
@@ -76,7 +77,7 @@ def leave(
 def _leave_machine(
     machine: machines.Machine, *, purge: bool, yes: bool, timeout: float, form: output.Output
 ) -> None:
-    from hanse.machine import leaving as machine_leaving
+    from hanse.edge.machine import leaving as machine_leaving
 
     plan = machine_leaving.plan(machine, purge=purge)
     deleted, remaining = [*map(str, (*plan.deleted, *plan.purged))], [*map(str, plan.remaining)]

@@ -9,13 +9,14 @@ from typing import Annotated, Any
 import typer
 
 from edge_agent.policy import behaviour
-from federation.api import approvals, sentences
+from federation.api import sentences
+from federation.api.owner_rules import approvals
 from hanse.cli.common import groups, options, output
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 from hanse.edge import access
-from hanse.edge.membership import edge_manifests
 from hanse.edge.reviews import halts, hidden_text, policy_trials, stops
-from hanse.session.errors import Refused
+from hanse.installation import edge_manifests
 
 app = groups.group(
     "policy",

@@ -9,11 +9,11 @@ from typing import Annotated
 
 import typer
 
+from coordinator.models.runs import Record
 from federation.models import app_metrics
-from federation.models.runs import Record
 from hanse.cli.common import garbage, groups, listings, note_options, options, output, times
 from hanse.cli.model import model_comparison
-from hanse.display import noise_intervals, tables
+from hanse.common.display import noise_intervals, tables
 from hanse.results import rankings, records, run_finder, selection
 
 _NARROW_SETTINGS = 5
@@ -65,7 +65,7 @@ def show(
     """
     session = options.session()
     if namespace or session.names_cluster:
-        from hanse.hub import histories  # only here, because it takes long to import
+        from hanse.hub.storage import histories  # only here, because it takes long to import
 
         all_runs = session.run(histories.records_of, namespace)
         if_empty = f"there is no training; start one with: {session.command('apply', 'FILE')}"

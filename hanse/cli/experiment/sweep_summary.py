@@ -7,12 +7,12 @@ from collections.abc import Iterator
 
 import typer
 
-from federation.api.reasons import TrainingPhase
+from federation.api.statuses.reasons import TrainingPhase
 from hanse.cli.common import output
-from hanse.display import noise_intervals, tables
+from hanse.common.display import noise_intervals, tables
+from hanse.common.session import suggestions
+from hanse.common.session.session import Session
 from hanse.results import rankings, selection
-from hanse.session import suggestions
-from hanse.session.session import Session
 from hanse.simulation import sweep_files, sweeps, undeclared_records
 
 

@@ -7,11 +7,11 @@ import collections
 import typer
 
 from hanse.cli.common import output
-from hanse.doctor import examination, installations, machine_checks
-from hanse.doctor.findings import Finding, Result
+from hanse.common.session import suggestions
+from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
-from hanse.session import suggestions
-from hanse.session.session import Session
+from hanse.upkeep.doctor import examination, installations, machine_checks
+from hanse.upkeep.doctor.findings import Finding, Result
 
 _COLOURS = {Result.OK: "green", Result.WARNING: "yellow", Result.FAILED: "red", Result.SKIPPED: None}
 

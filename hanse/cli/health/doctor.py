@@ -10,10 +10,10 @@ from rich.console import Console
 
 from hanse.cli.common import options, output, times
 from hanse.edge import machines
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 
 if TYPE_CHECKING:
-    from hanse.lab import machine
+    from hanse.simulation.lab import machine
 
 POD_SECONDS = 120.0
 
@@ -70,7 +70,7 @@ def doctor(
         _check_machine(form)
         return
     from hanse.cli.health import cluster_report
-    from hanse.doctor import findings
+    from hanse.upkeep.doctor import findings
 
     if hub:
         edge_manifests.address(hub)  # refuses what is no address
@@ -83,7 +83,7 @@ def doctor(
 
 
 def _check_machine(form: output.Output) -> None:
-    from hanse.lab import machine
+    from hanse.simulation.lab import machine
 
     checks = machine.run_checks()
     if form.is_document:

@@ -8,11 +8,11 @@ from typing import Annotated
 
 import typer
 
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 from hanse.edge import machines
-from hanse.session.errors import Refused
-from hanse.support import bundles
+from hanse.upkeep.support import bundles
 
 
 def support_bundle(

@@ -7,10 +7,10 @@ from typing import Annotated
 import typer
 
 from federation.system import version
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
+from hanse.common.api_server import kube_api
+from hanse.common.session import errors
 from hanse.hub import hub_version
-from hanse.session import errors
 
 
 def show(

@@ -8,8 +8,8 @@ from datetime import datetime
 from federation.api import cluster as api_cluster
 from federation.kube import client
 from hanse.cli.common import times
-from hanse.display import tables
-from hanse.hub import clusters
+from hanse.common.display import tables
+from hanse.hub.administration import clusters
 
 
 def render(cluster: client.Object, now: datetime) -> Iterator[str]:

@@ -10,8 +10,8 @@ import typer
 
 from federation.system.version import VERSION
 from hanse.cli.common import help_pages, options, output, times
-from hanse.hub import hub_manifests, installing, pull_secrets
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
+from hanse.hub.administration import hub_manifests, installing, pull_secrets
 
 
 @help_pages.grouped(

@@ -9,11 +9,12 @@ import typer
 
 from coordinator.operator.enrollment import tokens
 from federation.api.text import durations
-from hanse.api_server import kube_api
 from hanse.cli.common import groups, listings, options, output, times
-from hanse.display import tables
-from hanse.hub import invitations, selectors
-from hanse.session.errors import Refused
+from hanse.common.api_server import kube_api
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.hub.administration import invitations
+from hanse.hub.submitting import selectors
 
 app = groups.group(
     "token", "Create, list and revoke join tokens.", {"Invite an edge": "hanse token create --cluster zurich"}

@@ -11,9 +11,10 @@ from federation.api import cluster as api_cluster
 from federation.kube import client
 from hanse.cli.common import groups, listings, options, output, times
 from hanse.cli.membership import cluster_description
-from hanse.display import tables
-from hanse.hub import clusters, selectors
-from hanse.session.session import Session
+from hanse.common.display import tables
+from hanse.common.session.session import Session
+from hanse.hub.administration import clusters
+from hanse.hub.submitting import selectors
 
 Names = Annotated[
     list[str], typer.Argument(metavar="NAME...", help="The clusters, as `hanse clusters list` shows them.")

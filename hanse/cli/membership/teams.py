@@ -8,9 +8,9 @@ import typer
 
 from coordinator.operator import config
 from federation.api.text import yaml_text
-from hanse.api_server import kube_api
 from hanse.cli.common import groups, options, output
-from hanse.hub import teams
+from hanse.common.api_server import kube_api
+from hanse.hub.administration import teams
 
 app = groups.group(
     "teams",

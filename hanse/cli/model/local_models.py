@@ -9,13 +9,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from coordinator.models.runs import Record
 from federation.models import stored_models
-from federation.models.runs import Record
 from federation.system import scratch
-from hanse.apps import environments, locking
-from hanse.hub import package_downloads, stored_versions
+from hanse.apps.packages import environments, locking
+from hanse.common.session.session import Session
+from hanse.hub.storage import package_downloads, stored_versions
 from hanse.results import earlier_runs, predictions, records, run_finder
-from hanse.session.session import Session
 
 if TYPE_CHECKING:
     from federation.serving import server

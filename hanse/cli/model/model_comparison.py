@@ -7,10 +7,10 @@ from typing import Annotated
 
 import typer
 
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 from hanse.results import model_cards
-from hanse.session.errors import Refused
 
 
 def compare(
@@ -32,7 +32,7 @@ def compare(
         # Compare two trainings
         hanse models compare cardiology/hospitals cardiology/hospitals-2
     """
-    from hanse.hub import models  # `hanse runs list` must not wait for this import
+    from hanse.hub.storage import models  # `hanse runs list` must not wait for this import
 
     session = options.session()
     if len(sources) < 2:

@@ -9,16 +9,18 @@ from typing import Annotated
 import click
 import typer
 
+from coordinator.models import model_store
 from federation.api import training as training_api
 from federation.apps import written_files
-from federation.models import app_metrics, model_store, stored_models
-from hanse.api_server import kube_api
+from federation.models import app_metrics, stored_models
 from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.cli.model import model_comparison, stored
-from hanse.display import tables
-from hanse.hub import downloads, models, stored_versions, team_stores, trainings
+from hanse.common.api_server import kube_api
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
+from hanse.hub import trainings
+from hanse.hub.storage import downloads, models, stored_versions, team_stores
 from hanse.results import earlier_runs, model_cards
-from hanse.session.errors import Refused
 
 FETCH = "fetch"
 

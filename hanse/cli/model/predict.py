@@ -12,11 +12,11 @@ from typing import Annotated, BinaryIO
 
 import typer
 
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models
-from hanse.partitions import row_copies
-from hanse.session.errors import Failed, Refused
+from hanse.common import row_copies
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Failed, Refused
 
 
 def predict(

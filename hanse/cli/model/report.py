@@ -10,10 +10,10 @@ from typing import Annotated
 
 import typer
 
-from hanse.api_server import kube_api
 from hanse.cli.common import help_pages, options, output, times
-from hanse.display import tables
-from hanse.reports import own_models, writing
+from hanse.common.api_server import kube_api
+from hanse.common.display import tables
+from hanse.projects.reports import own_models, writing
 from hanse.results import earlier_runs, run_finder
 
 _LINE_CHARACTERS = 100

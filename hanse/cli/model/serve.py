@@ -11,12 +11,12 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from federation.api.text import untrusted_text
-from hanse.api_server import kube_api
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.results import run_finder
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 if TYPE_CHECKING:
     from federation.serving import server
@@ -90,7 +90,7 @@ def _show_inference_service(
     hub_namespace: str,
     form: output.Output,
 ) -> None:
-    from hanse.hub import kserve
+    from hanse.hub.storage import kserve
 
     if run is None or not (in_namespace or run_finder.is_training(run)):
         raise Refused("--kserve needs a training on a cluster, as NAMESPACE/NAME")

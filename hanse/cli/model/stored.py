@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from federation.api import meta, sentences
-from hanse.api_server import kube_api
 from hanse.cli.common import help_pages, options, output, times
-from hanse.hub import stored_versions, team_stores
-from hanse.session.session import Session
+from hanse.common.api_server import kube_api
+from hanse.common.session.session import Session
+from hanse.hub.storage import stored_versions, team_stores
 
 Store = Annotated[
     str,

@@ -10,9 +10,9 @@ import typer
 
 from federation.api import meta, sentences
 from hanse.cli.common import groups, listings, output, times
-from hanse.display import tables
+from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 from hanse.results import earlier_runs, outcomes, run_notes
-from hanse.session.errors import Refused
 from hanse.simulation.local import checkpoints
 
 _ID_DIGITS = 8

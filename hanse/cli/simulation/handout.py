@@ -9,8 +9,8 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import options, output
-from hanse.handout import handouts
-from hanse.session import suggestions
+from hanse.common.session import suggestions
+from hanse.projects.handout import handouts
 
 
 def handout(

@@ -18,10 +18,10 @@ from rich.table import Table
 
 from hanse.cli.common import groups, output
 from hanse.cli.simulation import lab_images
-from hanse.session.errors import Failed, Interrupted, Refused
+from hanse.common.session.errors import Failed, Interrupted, Refused
 
 if TYPE_CHECKING:
-    from hanse.lab import base, interface
+    from hanse.simulation.lab import base, interface
 
 app = groups.group(
     "lab",
@@ -108,7 +108,7 @@ def up(
         hanse lab up --edges 3
     """
     with _refusing():
-        from hanse.lab import choose, cluster_images, interface, state
+        from hanse.simulation.lab import choose, cluster_images, interface, state
 
         lab = choose.lab(name, requested=_provider(provider))
         before = state.State(name).read()
@@ -159,7 +159,7 @@ def down(name: _Name = _DEFAULT, form: output.Form = output.Output.TEXT) -> None
         hanse lab down --name simulation
     """
     with _refusing():
-        from hanse.lab import choose, state
+        from hanse.simulation.lab import choose, state
 
         progress = _Progress(form)
         if saved_state := state.State(name).read():
@@ -296,7 +296,7 @@ def load(
         hanse lab load images.tar --cluster edge-1
     """
     with _refusing():
-        from hanse.distribution import images
+        from hanse.installation.distribution import images
 
         lab = _existing_lab(name)
         lab_status = lab.status()
@@ -350,7 +350,7 @@ def _refusing() -> Iterator[None]:
 
 
 def _provider(text: str | None) -> interface.Provider | None:
-    from hanse.lab import interface
+    from hanse.simulation.lab import interface
 
     if text is None:
         return None
@@ -362,7 +362,7 @@ def _provider(text: str | None) -> interface.Provider | None:
 
 def _existing_lab(name: str) -> base.Lab:
     """Return the lab with this name. It must exist."""
-    from hanse.lab import choose, interface, state
+    from hanse.simulation.lab import choose, interface, state
 
     if state.State(name).read() is None:
         raise interface.LabError(

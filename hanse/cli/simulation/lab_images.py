@@ -9,7 +9,7 @@ import typer
 
 from federation.api import sentences
 from hanse.cli.common import groups, output
-from hanse.session.errors import Failed, Interrupted, Refused
+from hanse.common.session.errors import Failed, Interrupted, Refused
 
 app = groups.group(
     "images", "Build Hanse's images without Docker.", {"Build the default images": "hanse lab images build"}
@@ -42,8 +42,8 @@ def build(
         # Build two of the images
         hanse lab images build coordinator client
     """
-    from hanse.distribution import images
-    from hanse.lab import interface
+    from hanse.installation.distribution import images
+    from hanse.simulation.lab import interface
 
     began, is_quiet = time.monotonic(), output.is_set(output.QUIET)
 

@@ -13,12 +13,12 @@ import click
 import typer
 
 from federation.api import sentences
-from hanse.apps import cpu_index
+from hanse.apps.packages import cpu_index
+from hanse.apps.partitions import image_parts, schemes, table_parts
 from hanse.cli.common import help_pages, options, output
-from hanse.display import tables, wrapping
-from hanse.partitions import image_parts, schemes, table_parts
-from hanse.scaffolding import projects, study_template, templates, text_template
-from hanse.session import suggestions
+from hanse.common.display import tables, wrapping
+from hanse.common.session import suggestions
+from hanse.projects.scaffolding import projects, study_template, templates, text_template
 
 _LABEL_WIDTH = 10
 _SHOWN_EDGES = _SHOWN_CLASSES = 10

@@ -12,13 +12,13 @@ from collections.abc import Iterator
 import typer
 from rich.console import Console
 
-from federation.models.runs import Notes
+from coordinator.models.runs import Notes
 from hanse.cli.common import help_pages, note_options, options, output
 from hanse.cli.simulation import lab, simulate_options
-from hanse.display import view
+from hanse.common.display import view
+from hanse.common.session import suggestions
+from hanse.common.session.session import Session
 from hanse.results import outcomes, run_notes
-from hanse.session import suggestions
-from hanse.session.session import Session
 from hanse.simulation import examples, local_run, resuming, summary, sweep_settings
 from hanse.simulation.local import checkpoints, debugger, engine, fork_servers
 
@@ -258,8 +258,8 @@ def _sum_up(
 
 def _describe_kept_lab(console: Console, edge: str) -> None:
     """Print the commands that reach and remove the clusters, if the run got far enough to create them."""
-    from hanse.lab import state
     from hanse.simulation.clusters import engine as cluster_engine
+    from hanse.simulation.lab import state
 
     name = cluster_engine.LAB
     if state.State(name).read() is None:

@@ -10,7 +10,7 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import times
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
 from hanse.simulation import sweep_settings
 from hanse.simulation.local import checkpoints, pools
 

@@ -11,9 +11,10 @@ from typing import Annotated
 import typer
 
 from federation.apps import signatures
-from hanse.apps import packing, signing
+from hanse.apps import packing
+from hanse.apps.signatures import signing
 from hanse.cli.common import options, output
-from hanse.session.errors import Failed, Refused
+from hanse.common.session.errors import Failed, Refused
 
 PASSWORD_VARIABLE = "COSIGN_PASSWORD"  # noqa: S105 - a name
 

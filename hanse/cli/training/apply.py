@@ -15,9 +15,9 @@ from federation.kube import client
 from hanse.apps import packing
 from hanse.cli.common import help_pages, options, output, times
 from hanse.cli.training import watch
-from hanse.hub import restarts, submission
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.hub.submitting import restarts, submission
 
 
 class DryRun(enum.StrEnum):

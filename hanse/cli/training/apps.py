@@ -10,11 +10,12 @@ import typer
 from federation.api import manifests as api_manifests
 from federation.apps import bundle
 from federation.system import durable
-from hanse.apps import locking, on_clusters, packing
+from hanse.apps import on_clusters, packing
+from hanse.apps.packages import locking
 from hanse.cli.common import groups, options, output
 from hanse.cli.training import app_signing
-from hanse.edge.membership import edge_manifests
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
+from hanse.installation import edge_manifests
 
 app = groups.group(
     "app",

@@ -8,8 +8,8 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import options
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 
 
 def serve(

@@ -8,10 +8,10 @@ from typing import Annotated, Any
 import typer
 
 from federation.api import sentences
-from hanse.api_server import kube_api
 from hanse.cli.common import groups, options, output
-from hanse.display import tables
-from hanse.hub import journals
+from hanse.common.api_server import kube_api
+from hanse.common.display import tables
+from hanse.hub.storage import journals
 
 app = groups.group(
     "journal",

@@ -8,11 +8,11 @@ from typing import Annotated
 import typer
 
 from hanse.cli.common import options, output
-from hanse.display import log_lines
-from hanse.edge.membership import edge_manifests
+from hanse.common.display import log_lines
+from hanse.common.session.errors import Refused
 from hanse.hub import cluster_logs
+from hanse.installation import edge_manifests
 from hanse.results import run_finder, run_logs
-from hanse.session.errors import Refused
 
 
 def show(

@@ -9,10 +9,11 @@ from typing import Annotated
 
 import typer
 
-from federation.api import release_words, sentences
+from federation.api import sentences
+from federation.api.owner_rules import release_words
 from federation.models import app_metrics, round_history
 from hanse.cli.common import options, output
-from hanse.display import rounds_csv, tables
+from hanse.common.display import rounds_csv, tables
 
 
 class Output(enum.StrEnum):
@@ -53,7 +54,7 @@ def show(
         # Export the rounds of the latest simulation of hospitals
         hanse trainings rounds hospitals -o csv
     """
-    from hanse.hub import histories  # the other commands of this group do not wait for these
+    from hanse.hub.storage import histories  # the other commands of this group do not wait for these
     from hanse.results import run_finder
 
     session = options.session()

@@ -9,14 +9,16 @@ from typing import Annotated, Any
 
 import typer
 
-from federation.models import app_metrics, training_status
-from federation.models.training_view import Training
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from federation.models import app_metrics
 from hanse.cli.common import groups, listings, options, output, times
 from hanse.cli.training import rounds, usage_table, watch
-from hanse.display import failure_report, tables
-from hanse.hub import selectors, trainings
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.display import failure_report, tables
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.hub import trainings
+from hanse.hub.submitting import selectors
 
 app = groups.group(
     "trainings",
@@ -253,7 +255,7 @@ def retrain(
         # Retrain from the model that a service has accepted
         hanse trainings retrain cardiology/hospitals --service heart-risk
     """
-    from hanse.hub import retraining  # the other commands do not wait for the planner's import
+    from hanse.hub.submitting import retraining  # the other commands do not wait for the planner's import
 
     session = options.session()
     training = session.training_name(training, namespace)

@@ -17,11 +17,11 @@ from federation.api import meta, sentences
 from federation.kube import errors
 from federation.system import operating_system
 from hanse.cli.common import garbage, options, output
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import access, machines
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 from hanse.results import earlier_runs, edge_reports, outcomes, run_finder
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 from hanse.ui import owner_pages, run_directories, server
 
 _T = TypeVar("_T")

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from federation.api import sentences
-from hanse.display import tables
+from hanse.common.display import tables
 
 _TITLES = ("CLUSTER", "RANKS", "WORKED", "WAITED", "GPUS HELD", "GPU HOURS", "RESOURCES")
 

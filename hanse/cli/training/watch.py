@@ -7,12 +7,12 @@ from typing import Annotated, Any
 import typer
 from rich.console import Console
 
-from federation.api.reasons import TrainingPhase
-from federation.models import training_status
-from federation.models.training_view import Training
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from federation.api.statuses.reasons import TrainingPhase
 from hanse.cli.common import options, output, times
+from hanse.common.session.session import Session
 from hanse.hub import aggregator_logs, trainings
-from hanse.session.session import Session
 
 
 def watch(

@@ -10,12 +10,13 @@ import dataclasses
 import itertools
 from pathlib import Path
 
-from federation.audit import events, files, verification
+from edge_agent.audit import verification
+from federation.audit import events, files
 from federation.system import durable
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
 from hanse.edge import gate_programs
 from hanse.edge.audit import audit_sources
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
 
 _PROGRAM = ("python3", "-m", "edge_agent.gate.archived_lines")
 

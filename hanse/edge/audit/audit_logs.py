@@ -10,11 +10,12 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any, TypeVar
 
-from federation.audit import events, files, verification
+from edge_agent.audit import verification
+from federation.audit import events, files
 from federation.kube import errors
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
 from hanse.edge.audit import audit_sources
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
 
 Line = tuple[events.Entry, bytes]
 _Summary = TypeVar("_Summary")
@@ -121,7 +122,7 @@ def _begin_check(
 
 
 def _read_key(file: Path) -> str:
-    from hanse.apps import signature_files  # it imports the types of all resources
+    from hanse.apps.signatures import signature_files  # it imports the types of all resources
 
     return signature_files.read_text(file)
 

@@ -15,14 +15,16 @@ from pathlib import Path
 from typing import Any
 from xml.etree import ElementTree as ET
 
-from federation.api import older_wording, sentences
-from federation.audit import events, verification
+from edge_agent.audit import verification
+from federation.api import sentences
+from federation.api.statuses import older_wording
+from federation.audit import events
 from federation.masks import messages as mask_messages
 from federation.system import durable
-from hanse.display.html_elements import definitions, document, element, table_of
+from hanse.common.display.html_elements import definitions, document, element, table_of
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge.audit import audit_logs, audit_sources, privacy_totals
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 _UNKNOWN = "not recorded"
 _DAY_MILLISECONDS = 24 * 3600 * 1000

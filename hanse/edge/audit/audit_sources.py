@@ -19,9 +19,9 @@ from federation.api import meta, sentences
 from federation.audit import files
 from federation.kube import errors
 from federation.system import scratch, strict_paths
-from hanse.api_server import kube_api
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 
 if TYPE_CHECKING:
     from federation.kube import client

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from edge_agent.policy.privacy import accountant
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from hanse.edge import access
 
 

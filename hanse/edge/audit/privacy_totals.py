@@ -9,8 +9,9 @@ from __future__ import annotations
 import dataclasses
 import re
 
+from edge_agent.audit import privacy_records
 from edge_agent.policy.privacy import accountant
-from federation.audit import events, privacy_records
+from federation.audit import events
 
 _MOST_LISTED_GROUPS = 5
 

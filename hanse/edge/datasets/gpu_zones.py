@@ -6,7 +6,7 @@ import collections
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from federation.api import gpus
+from federation.api.fields import gpus
 
 ZONE_LABEL = "topology.kubernetes.io/zone"
 

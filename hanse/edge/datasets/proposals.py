@@ -19,25 +19,18 @@ from typing import Any, Final
 
 from edge_agent.policy import private_data
 from federation.analytics.reader import notation
-from federation.api import (
-    comparisons,
-    dataset,
-    dataset_privacy,
-    manifests,
-    meta,
-    policy,
-    sentences,
-    validation,
-)
+from federation.api import dataset, manifests, meta, policy, sentences
+from federation.api.owner_rules import comparisons, dataset_privacy
+from federation.api.schemas import validation
 from federation.api.text import globs
 from federation.apps import bundle, owner_settings
 from federation.apps import comparison as comparison_app
 from federation.kube import client
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge.datasets import uploads
-from hanse.edge.membership import applying, edge_manifests
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import applying, edge_manifests
 
 _DATA_FIELDS: Final = frozenset(
     {"name", "volume", "mountPath", "nodeConfig", "columns", "disclosure", "privacy", "declare", "labels"}

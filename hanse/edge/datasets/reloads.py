@@ -8,10 +8,10 @@ from collections.abc import Sequence
 
 from federation.api import sentences
 from federation.kube import client
+from hanse.common.session.errors import Refused
 from hanse.edge import access
 from hanse.edge.datasets import statuses
 from hanse.edge.membership import leaving
-from hanse.session.errors import Refused
 
 NOT_UNDONE = (
     "Earlier rows still count in replies that have left, in models, and in what an app has saved in its "

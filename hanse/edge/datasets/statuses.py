@@ -6,8 +6,8 @@ import asyncio
 from collections.abc import Callable, Sequence
 
 from federation.kube import client
+from hanse.common.session.errors import Failed
 from hanse.edge import access
-from hanse.session.errors import Failed
 
 PATIENCE_SECONDS = 90.0
 POLL_SECONDS = 0.25

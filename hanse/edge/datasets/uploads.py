@@ -28,12 +28,13 @@ from federation.api import dataset, sentences
 from federation.kube import containers, errors
 from federation.runtime import interface
 from federation.runtime import pods as workload_pods
-from hanse import pods
-from hanse.api_server import kube_api
+from hanse.common import pods
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
 from hanse.edge.datasets import claim_receiver, gpu_zones
-from hanse.edge.membership import edge_manifests, installed
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
+from hanse.edge.membership import installed
+from hanse.installation import edge_manifests
 
 IDLE_SECONDS = 600.0
 

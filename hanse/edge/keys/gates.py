@@ -9,9 +9,9 @@ from pathlib import Path
 
 from federation.attestation import coco, snp
 from federation.policy import aggregators
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import machines
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 
 MAXIMUM_FILES = 100
 _KEY_SECONDS = 30

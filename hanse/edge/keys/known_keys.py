@@ -10,11 +10,11 @@ from federation.api import manifests, meta
 from federation.api.gate_terms import KNOWN_MEMBERS
 from federation.api.text import yaml_text
 from federation.system import strict_paths
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
-from hanse.edge.membership import applying
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import applying
 
 
 def add(session: Session, namespace: str, entries: Sequence[str]) -> dict[str, str]:

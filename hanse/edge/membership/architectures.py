@@ -9,9 +9,9 @@ import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from federation.api import images
-from hanse.distribution import image_tags
-from hanse.edge.membership import edge_manifests, installed
+from federation.api.owner_rules import images
+from hanse.edge.membership import installed
+from hanse.installation import edge_manifests, image_tags
 
 LABEL = image_tags.NODE_LABEL
 

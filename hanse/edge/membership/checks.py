@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.kube import client, errors
-from hanse.api_server import kube_api
-from hanse.distribution import image_tags
-from hanse.edge.membership import applying, architectures, edge_manifests, join_progress
+from hanse.common.api_server import kube_api
+from hanse.edge.membership import architectures, join_progress
+from hanse.installation import applying, edge_manifests, image_tags
 
 _EFFECTS = ("NoSchedule", "NoExecute")
 

@@ -7,10 +7,11 @@ gets a volume or is deleted, no agent starts that could undo it.
 from __future__ import annotations
 
 from federation.kube import client
-from hanse import pods
-from hanse.api_server import kube_api
-from hanse.edge.membership import edge_manifests, join_progress
-from hanse.session.errors import Refused
+from hanse.common import pods
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.edge.membership import join_progress
+from hanse.installation import edge_manifests
 
 _VOLUME = "gate-claim"
 """The agent's name for it. A volume that the owner has mounted is left alone."""

@@ -11,15 +11,15 @@ import json
 from collections.abc import Callable
 from typing import Any
 
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.kube import client, containers, errors, object_watch
 from federation.system import tasks
 from federation.telemetry import log_reasons
 from federation.telemetry.log_reasons import LogReason
-from hanse import pods
-from hanse.api_server import kube_api
-from hanse.edge.membership import edge_manifests
-from hanse.session.errors import Failed
+from hanse.common import pods
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Failed
+from hanse.installation import edge_manifests
 
 AGENT_PODS = "app.kubernetes.io/name=hanse,app.kubernetes.io/component=agent"
 

@@ -11,8 +11,9 @@ import json
 
 from federation.api import leaving
 from federation.kube import client, errors
-from hanse.api_server import kube_api
-from hanse.edge.membership import edge_manifests, join_progress
+from hanse.common.api_server import kube_api
+from hanse.edge.membership import join_progress
+from hanse.installation import edge_manifests
 
 _CERTIFICATE = "tls.crt"
 """This key exists in the agent's Secret once it has joined."""

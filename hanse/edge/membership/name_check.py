@@ -7,10 +7,12 @@ the name and the token are checked only when the agent joins.
 from __future__ import annotations
 
 from federation.trust import connection_errors, pinning
-from federation.wire import addresses, denials, hanse_pb2, hanse_pb2_grpc
-from hanse.api_server import lab_addresses
-from hanse.edge.membership import edge_manifests, installed
-from hanse.session.errors import Failed, Refused
+from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
+from federation.wire.network import addresses
+from hanse.common.api_server import lab_addresses
+from hanse.common.session.errors import Failed, Refused
+from hanse.edge.membership import installed
+from hanse.installation import edge_manifests
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 

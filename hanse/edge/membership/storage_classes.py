@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from federation.api import sentences
 from federation.kube import client, errors
-from hanse.api_server import kube_api
-from hanse.edge.membership import edge_manifests
+from hanse.common.api_server import kube_api
+from hanse.installation import edge_manifests
 
 DEFAULT_MARK = "storageclass.kubernetes.io/is-default-class"
 

@@ -12,10 +12,11 @@ import pathlib
 import tokenize
 from collections.abc import Iterator, Mapping
 
-from federation.api import approvals, sentences
+from federation.api import sentences
+from federation.api.owner_rules import approvals
 from federation.apps import bundle, config, declared_records, errors, lock
 from federation.kube import client
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
 from hanse.edge.reviews.hidden_text import visible
 
 MAXIMUM_COMPARED_LINES = 5000

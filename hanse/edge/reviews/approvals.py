@@ -15,15 +15,16 @@ from pathlib import Path
 from typing import Any
 
 from edge_agent.policy import behaviour, rules
-from federation.api import approvals, sentences
+from federation.api import sentences
+from federation.api.owner_rules import approvals
 from federation.api.policy import APPROVAL_ANNOTATION, EdgePolicy
 from federation.apps import bundle, lock
 from federation.apps import errors as app_errors
 from federation.kube import client, errors
-from hanse.analytics import template_promises
+from hanse.apps.analytics import template_promises
+from hanse.common.session.errors import Refused
 from hanse.edge import access
 from hanse.edge.reviews import app_reviews, hidden_text, known_templates, wheel_origins
-from hanse.session.errors import Refused
 
 MAXIMUM_VALID_SECONDS = 3650 * 86_400
 

@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from federation.api import meta
 from federation.api import policy as policy_api
 from federation.kube import client
+from hanse.common.session.errors import Refused
 from hanse.edge import access
 from hanse.edge.datasets import statuses
 from hanse.edge.membership import leaving
-from hanse.session.errors import Refused
 
 POLICY_NAME = "halt"
 RULE = "halted-by-owner"

@@ -8,7 +8,7 @@ import re
 import tokenize
 from collections.abc import Iterator, Mapping
 
-from hanse.display import escapes
+from hanse.common.display import escapes
 
 visible = escapes.visible
 

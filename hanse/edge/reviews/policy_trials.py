@@ -15,17 +15,12 @@ from coordinator.operator.planning import desired, snapshot
 from edge_agent.agent.datasets import offers
 from edge_agent.policy import answers, combining, decision, overlaps, private_data, reviews
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import (
-    client_settings,
-    manifests,
-    meta,
-    policy,
-    reasons,
-    release_words,
-    sentences,
-    validation,
-)
+from federation.api import manifests, meta, policy, sentences
 from federation.api.dataset import EdgeDataset
+from federation.api.fields import client_settings
+from federation.api.owner_rules import release_words
+from federation.api.schemas import validation
+from federation.api.statuses import reasons
 from federation.api.training import (
     CREATOR_ANNOTATION,
     FederatedTraining,
@@ -38,13 +33,16 @@ from federation.apps import lock as locks
 from federation.kube import client
 from federation.policy import rule_losses
 from federation.system import scratch
-from hanse.api_server import kube_api
-from hanse.apps import blobs, cache, packing, resolver, signature_files
+from hanse.apps import packing
+from hanse.apps.packages import blobs, cache, resolver
+from hanse.apps.signatures import signature_files
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
-from hanse.edge.membership import edge_manifests, installed
+from hanse.edge.membership import installed
 from hanse.edge.reviews import app_reviews, approvals, known_templates, package_lists, rule_words
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from hanse.installation import edge_manifests
 
 _Resources = Sequence[meta.Resource | manifests.ConfigMap]
 

@@ -6,8 +6,9 @@ import dataclasses
 from collections.abc import Iterator, Sequence
 
 from edge_agent.policy import run_configs
-from federation.api import meta, release_words, sentences
+from federation.api import meta, sentences
 from federation.api import policy as api
+from federation.api.owner_rules import release_words
 
 
 @dataclasses.dataclass(frozen=True)

@@ -10,10 +10,10 @@ import hashlib
 
 from federation.api import meta
 from federation.kube import client
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 from hanse.edge import access
 from hanse.edge.reviews import halts
-from hanse.session.errors import Refused
 
 RULE = "stopped-by-owner"
 """The data scientist reads this name in the training's status."""

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from federation.api import approvals, images
+from federation.api.owner_rules import approvals, images
 from federation.apps import lock as locks
-from hanse.apps import stock_images
-from hanse.distribution import image_tags
-from hanse.installed import manifest_files
+from hanse.apps.packages import stock_images
+from hanse.common.installed import manifest_files
+from hanse.installation import image_tags
 
 
 def describe(

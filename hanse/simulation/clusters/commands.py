@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from federation.system import interpreter
-from hanse.session.errors import SimulationFailed
+from hanse.common.session.errors import SimulationFailed
 
 ERROR_LINES = 3
 

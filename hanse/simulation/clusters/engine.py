@@ -19,20 +19,21 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterator, M
 from pathlib import Path
 from typing import TypeVar
 
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
+from coordinator.operator.kube import round_history as stored_rounds
 from federation.kube import client, object_watch
 from federation.kube import errors as kube_errors
-from federation.kube import round_history as stored_rounds
-from federation.models import round_history, training_status
-from federation.models.training_view import Training
-from hanse.display import view
-from hanse.distribution import images
-from hanse.hub import package_uploads
-from hanse.lab import base, choose, cluster_images, programs, state
-from hanse.lab import interface as labs
+from federation.models import round_history
+from hanse.common.display import view
+from hanse.common.session.errors import SimulationError, SimulationFailed
+from hanse.common.session.session import Session
+from hanse.hub.submitting import package_uploads
+from hanse.installation.distribution import images
 from hanse.results import live_status, outcomes
-from hanse.session.errors import SimulationError, SimulationFailed
-from hanse.session.session import Session
 from hanse.simulation.clusters import federation, objects, pod_logs
+from hanse.simulation.lab import base, choose, cluster_images, programs, state
+from hanse.simulation.lab import interface as labs
 from hanse.simulation.local import known_members, monitor, reviewed_apps, scenario
 
 LAB = "simulation"

@@ -17,12 +17,12 @@ import yaml
 
 from federation.runtime import pod_defaults
 from federation.system import library_settings
-from federation.wire import addresses
-from hanse.installed import bundled
-from hanse.lab import base
-from hanse.lab import interface as labs
-from hanse.session.errors import SimulationFailed
+from federation.wire.network import addresses
+from hanse.common.installed import bundled
+from hanse.common.session.errors import SimulationFailed
 from hanse.simulation.clusters import commands
+from hanse.simulation.lab import base
+from hanse.simulation.lab import interface as labs
 
 HUB_NAMESPACE = "hanse-system"
 EDGE_NAMESPACE = "hanse"

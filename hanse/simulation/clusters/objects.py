@@ -16,9 +16,10 @@ from typing import Any
 from federation.apps import bundle, config
 from federation.apps import lock as locks
 from federation.apps.errors import AppError
-from hanse.apps import on_clusters, server_data, signature_files
-from hanse.distribution.images import targets
-from hanse.session.errors import SimulationError
+from hanse.apps import on_clusters, server_data
+from hanse.apps.signatures import signature_files
+from hanse.common.session.errors import SimulationError
+from hanse.installation.distribution.images import targets
 from hanse.simulation.local.scenario import Edge, Scenario
 
 Manifest = dict[str, Any]

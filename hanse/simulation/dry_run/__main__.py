@@ -24,14 +24,15 @@ from edge_agent.client import worker
 from edge_agent.gate import routes
 from edge_agent.gate.filtering import reading
 from edge_agent.policy import combining, decision, private_data
-from federation.api import dataset_privacy, manifests, policy, release
+from federation.api import manifests, policy
+from federation.api.owner_rules import dataset_privacy, release
 from federation.apps import bundle, environment
 from federation.apps import config as app_config
 from federation.flower import host, messages, model_files
 from federation.models import stored_models
-from hanse.apps import signature_files
-from hanse.session.errors import SimulationError
-from hanse.session.reporter import Reporter
+from hanse.apps.signatures import signature_files
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.reporter import Reporter
 from hanse.simulation.dry_run import edges, in_process_grid, instances
 from hanse.simulation.local import engine, known_members, private, repartition, reviewed_apps, scenario
 

@@ -20,9 +20,9 @@ from edge_agent.parts import division_files, partitioning
 from federation.flower import messages
 from federation.masks import messages as mask_messages
 from federation.masks import rules
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
-from hanse.session.errors import SimulationError
+from federation.wire.encoding import codec
+from hanse.common.session.errors import SimulationError
 
 Edge = Callable[[codec.OutgoingMessage], Message]
 NewWorker = Callable[[Path], worker.Worker]

@@ -18,7 +18,7 @@ from flwr.app import Context, Message
 from edge_agent.client import worker
 from federation.apps import config, data_links
 from federation.flower import host, older_clients
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.pool import app_modules, leftovers, library_data, random_state
 
 

@@ -5,7 +5,7 @@
 2. `engine` starts the coordinator and the edge agents with `processes`, and follows the training with
    `monitor`. `fork_servers` keeps the processes from which they are forked, with `preloaded_rules` in them,
    and `child_variables` has their environment.
-3. `results` writes the files. `hanse.display` shows the progress.
+3. `results` writes the files. `hanse.common.display` shows the progress.
 4. `checkpoints` keeps what an unfinished run needs to continue, and `fingerprints` notices changed inputs.
 
 Start reading in `engine`.

@@ -18,7 +18,7 @@ from pathlib import Path
 
 from federation.apps import breakpoints
 from federation.system import forkserver, paused_clock
-from hanse.display import view
+from hanse.common.display import view
 
 NEXT_STEP_SECONDS = 1.0
 """After a step, the terminal waits this long for the same app. A longer step may need the other edges."""

@@ -25,19 +25,22 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequenc
 from pathlib import Path
 from typing import Any
 
-from federation import gate_key
-from federation.api import ending_words, sentences, training_ending
+from coordinator import open_files
+from coordinator.models import training_status
+from coordinator.telemetry import trace_ids
+from edge_agent.gate import gate_key
+from federation.api import sentences
 from federation.api import training as training_api
-from federation.api.reasons import ClusterReason, TrainingPhase
+from federation.api.statuses import ending_words, training_ending
+from federation.api.statuses.reasons import ClusterReason, TrainingPhase
 from federation.api.training import read_status
 from federation.apps import environment as app_environment
-from federation.models import round_history, training_status
+from federation.models import round_history
 from federation.runtime.processes import Child, remove_tree
-from federation.system import durable, open_files, operating_system, parent_death
-from federation.telemetry import trace_ids
-from hanse.display import view
+from federation.system import durable, operating_system, parent_death
+from hanse.common.display import view
+from hanse.common.session.errors import SimulationError, SimulationFailed
 from hanse.results import edge_reports, interim_files, live_status, outcomes
-from hanse.session.errors import SimulationError, SimulationFailed
 from hanse.simulation import app_output
 from hanse.simulation.local import (
     checkpoints,

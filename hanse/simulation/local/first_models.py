@@ -6,8 +6,8 @@ import dataclasses
 
 from federation.api import training as training_api
 from federation.models import stored_models
+from hanse.common.session.errors import SimulationError
 from hanse.results import earlier_runs, records, run_notes
-from hanse.session.errors import SimulationError
 from hanse.simulation.local import scenario
 
 

@@ -22,7 +22,8 @@ import threading
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from federation.system import forkserver, library_settings, open_files
+from coordinator import open_files
+from federation.system import forkserver, library_settings
 from hanse.simulation.local import child_variables
 
 BEFORE_NUMPY = (

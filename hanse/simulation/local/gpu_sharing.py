@@ -14,7 +14,7 @@ import shutil
 import subprocess
 from collections.abc import Mapping, Sequence
 
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 
 _CUDA = "CUDA_VISIBLE_DEVICES"
 _VARIABLES = ("HIP_VISIBLE_DEVICES", _CUDA, "ROCR_VISIBLE_DEVICES", "ZE_AFFINITY_MASK")

@@ -20,8 +20,8 @@ from pathlib import Path
 
 import pydantic
 
+from coordinator.models.training_view import Training
 from federation.models import round_history
-from federation.models.training_view import Training
 from federation.runtime import processes
 from federation.system import durable, interpreter, parent_death
 from hanse.results import live_status, outcomes

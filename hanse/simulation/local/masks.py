@@ -10,12 +10,13 @@ import dataclasses
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import gate_terms, validation
+from federation.api import gate_terms
 from federation.api.policy import EdgePolicy
+from federation.api.schemas import validation
 from federation.api.text import yaml_text
 from federation.apps.errors import NoResult
-from hanse.analytics import simulated_columns
-from hanse.session.errors import Refused
+from hanse.apps.analytics import simulated_columns
+from hanse.common.session.errors import Refused
 from hanse.simulation.local import private, scenario
 
 _IN_TRAINING = """\

@@ -11,7 +11,8 @@ import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
-from federation.api import client_settings, meta, sentences
+from federation.api import meta, sentences
+from federation.api.fields import client_settings
 from federation.system import operating_system
 
 

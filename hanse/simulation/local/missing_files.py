@@ -6,10 +6,11 @@ import dataclasses
 import os
 from collections.abc import Iterator, Sequence
 
-from federation.api import manifests, reasons, sentences
+from coordinator.models.training_status import Status
+from federation.api import manifests, sentences
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDataset
+from federation.api.statuses import reasons
 from federation.api.text import saved_text, yaml_text
-from federation.models.training_status import Status
 from hanse.simulation.local.scenario import Edge, Scenario
 
 

@@ -13,13 +13,13 @@ import dataclasses
 import time
 from collections.abc import AsyncIterator, Callable
 
-from federation.api.reasons import TrainingPhase
+from coordinator.models import training_status
+from coordinator.models.training_status import Status
+from federation.api.statuses.reasons import TrainingPhase
 from federation.api.training import MetricsEntry
-from federation.models import simulation_advice, training_status
-from federation.models.training_status import Status
 from federation.system import paused_deadlines
-from hanse.display import view
-from hanse.results import outcomes
+from hanse.common.display import view
+from hanse.results import outcomes, simulation_advice
 
 SETTLE_SECONDS = 3.0
 """An edge that has just connected offers no datasets for a moment. If the quorum is still impossible after

@@ -7,9 +7,9 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from federation.api import failures, reasons
+from federation.api.statuses import failures, reasons
 from federation.apps import bundle, config, errors
-from hanse.apps import script_checks
+from hanse.apps.checks import script_checks
 from hanse.results import outcomes
 from hanse.simulation.local import scenario
 

@@ -8,9 +8,9 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from federation.api import policy, sentences
-from hanse.session import suggestions
-from hanse.session.errors import SimulationError
-from hanse.session.session import Session
+from hanse.common.session import suggestions
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.session import Session
 from hanse.simulation.local import scenario
 
 

@@ -14,7 +14,7 @@ from federation.api.text import untrusted_text
 from federation.api.training import FederatedTraining
 from federation.telemetry import log_reasons
 from federation.telemetry.log_reasons import LogReason
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import gpu_sharing, scenario
 
 MOST_UNPOOLED = 16

@@ -19,16 +19,19 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
-from federation.api import metric_directions, model_urls, policy, sentences
+from federation.api import policy, sentences
+from federation.api.fields import metric_directions, model_urls
 from federation.apps import bundle, contents, flower_versions
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.system import scratch
 from federation.trust import identity as identities
-from hanse.apps import needs, probe, script_checks, signature_files, stray_files
+from hanse.apps.checks import probe, script_checks, stray_files
 from hanse.apps.importer import removed_api, sources
-from hanse.session.errors import SimulationError
+from hanse.apps.packages import needs
+from hanse.apps.signatures import signature_files
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import child_variables, missing_files, private, reviewed_apps, shared_folders
 from hanse.simulation.local.scenario import EDGES, Scenario
 

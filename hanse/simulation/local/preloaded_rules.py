@@ -5,7 +5,7 @@ Each agent checks its owner's manifests with CEL rules, and the parser takes a q
 
 import sys
 
-from federation.api import rules
+from federation.api.schemas import rules
 
 _recursion_limit = sys.getrecursionlimit()
 rules.program("true")

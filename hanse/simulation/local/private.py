@@ -15,22 +15,22 @@ from typing import Any
 
 import pydantic
 
+from edge_agent.audit import privacy_records
 from edge_agent.policy import private_data
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import validation
 from federation.api.dataset import EdgeDataset
+from federation.api.schemas import validation
 from federation.api.text import saved_text, yaml_text
 from federation.apps import bundle
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.audit import events as audit_events
 from federation.audit import files as audit_files
-from federation.audit import privacy_records
 from federation.runtime import processes as runtime_processes
 from federation.system import interpreter
 from federation.telemetry import log_reasons
 from federation.telemetry.log_reasons import LogReason
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import checkpoints, child_variables, scenario
 
 FILE = f"{scenario.EDGES}/privacy.yaml"

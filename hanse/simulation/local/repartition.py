@@ -18,10 +18,11 @@ import pydantic
 from federation.api.dataset import EdgeDataset
 from federation.apps import config as app_config
 from federation.apps.errors import AppError
-from hanse.partitions import recipes, row_copies
+from hanse.apps.partitions import recipes
+from hanse.common import row_copies
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.reporter import Reporter
 from hanse.results import setting_paths
-from hanse.session.errors import SimulationError
-from hanse.session.reporter import Reporter
 from hanse.simulation.local import fingerprints, scenario
 
 DIRECTORY = "partitions"

@@ -20,20 +20,24 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from federation.api import client_settings, manifests, meta, overrides, sentences, validation
+from coordinator.models import run_record
+from federation.api import manifests, meta, sentences
 from federation.api.cluster import EdgeCluster
 from federation.api.dataset import EdgeDataset
 from federation.api.errors import ManifestError
+from federation.api.fields import client_settings
 from federation.api.policy import MISSING_KNOWN_MEMBERS, Approval, EdgePolicy
+from federation.api.schemas import validation
 from federation.api.text import yaml_text
 from federation.api.training import ConfigMapSource, FederatedTraining
-from federation.apps import bundle, run_record
+from federation.apps import bundle
 from federation.apps import config as app_config
 from federation.apps.errors import AppError
 from federation.system import durable
-from hanse.apps import signature_files
+from hanse.apps import overrides
+from hanse.apps.signatures import signature_files
+from hanse.common.session.errors import SimulationError
 from hanse.results import edge_reports
-from hanse.session.errors import SimulationError
 from hanse.simulation.local import original_files
 
 EDGES = "edges"
@@ -80,7 +84,7 @@ class Scenario:
     environment: Path | None = dataclasses.field(default=None, compare=False)
     """The app's packages and files, if it has a lock. See `federation.apps.environment`."""
     partition: Mapping[str, Any] = dataclasses.field(default_factory=dict, compare=False)
-    """How its edges' data were divided, if Hanse did that. See `hanse.partitions.recipes`."""
+    """How its edges' data were divided, if Hanse did that. See `hanse.apps.partitions.recipes`."""
     frozen_app: Path | None = dataclasses.field(default=None, compare=False)
     """A copy of the app's files, which a sweep runs while the user may edit the original."""
 
@@ -396,7 +400,7 @@ def _partitioned(resource: EdgeResource, index: int, number: int) -> EdgeResourc
 
 
 def configuration(scenario: Scenario) -> dict[str, Any]:
-    """Return what a run of the scenario consists of. See federation/apps/run_record.py."""
+    """Return what a run of the scenario consists of. See coordinator/models/run_record.py."""
     spec, directory = scenario.training.spec, scenario.code_directory
     run_config: Mapping[str, Any] = dict(spec.app.run_config)
     digest = ""

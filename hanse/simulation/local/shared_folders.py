@@ -10,7 +10,7 @@ from pathlib import Path
 from federation.api import sentences
 from federation.api.dataset import MOUNT_PATH_TEXT, Volume
 from federation.apps import config, errors
-from hanse.apps import script_checks
+from hanse.apps.checks import script_checks
 from hanse.simulation.local.scenario import EDGES, PARTITION_ID, Scenario
 
 _OF_ONE_EDGE = re.compile(r"(.*-)?(file(name)?|csv|path|dir|folder|data(set)?|id|index|number|split|fold)")

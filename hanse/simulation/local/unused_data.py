@@ -15,7 +15,7 @@ from typing import Any
 from federation.api import sentences
 from federation.api.dataset import MOUNT_PATH_TEXT, EdgeDatasetSpec
 from federation.apps import config, errors
-from hanse.apps import dataset_reads, partition_keys
+from hanse.apps.checks import dataset_reads, partition_keys
 from hanse.simulation.local import fingerprints, scenario, shared_folders
 
 _NEVER_READS = "The app never reads its edge's dataset, so the results say nothing about that data."

@@ -18,7 +18,7 @@ import types
 from collections.abc import Iterable
 from importlib import machinery
 
-from edge_agent.client.module_variables import imported_except, libraries
+from edge_agent.client.state.module_variables import imported_except, libraries
 from federation.apps import config as app_config
 
 _HANSE = frozenset({*app_config.HANSE_PACKAGES, "hanse"})

@@ -17,7 +17,7 @@ from edge_agent.gate import holds, routes
 from edge_agent.policy import decision
 from federation.api import manifests, meta
 from federation.runtime import interface
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from hanse.simulation.pool import config
 
 

@@ -29,9 +29,12 @@ from typing import NoReturn
 
 from flwr.app import Message
 
-from edge_agent.client import app, garbage, hangs, link, message_handler, saved_state, shutdown, startup
+from edge_agent.client import app, message_handler, shutdown, startup
 from edge_agent.client import config as client_config
-from federation.api import reasons
+from edge_agent.client.connection import link
+from edge_agent.client.health import garbage, hangs
+from edge_agent.client.state import saved_state
+from federation.api.statuses import reasons
 from federation.apps import breakpoints
 from federation.apps import environment as app_environment
 from federation.flower import generators, randomness

@@ -25,7 +25,7 @@ from typing import Any, Final
 
 import numpy as np
 
-from edge_agent.client import module_variables
+from edge_agent.client.state import module_variables
 from federation.flower import generators
 
 MANY_ITEMS: Final = 100

@@ -1,4 +1,4 @@
-// Metrics by class and confusion matrices. hanse/display/class_metrics.py has made the tables.
+// Metrics by class and confusion matrices. hanse/common/display/class_metrics.py has made the tables.
 
 import { el } from "./dom.js";
 

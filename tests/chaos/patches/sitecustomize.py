@@ -41,7 +41,8 @@ def _skew(seconds: float) -> None:
 
 
 def _repeat(visits: pathlib.Path) -> None:
-    from federation.wire import limits, outbox, transfers
+    from federation.wire import limits
+    from federation.wire.streams import outbox, transfers
 
     once = outbox.Outbox._sent
     repeated: weakref.WeakSet[transfers.Outgoing] = weakref.WeakSet()
@@ -65,7 +66,7 @@ def _repeat(visits: pathlib.Path) -> None:
 def _add_failpoints_to_gate() -> None:
     from edge_agent.gate import stream_audit, streaming
     from federation.system import failpoints
-    from federation.wire import frames
+    from federation.wire.encoding import frames
 
     session, audit = streaming.Streaming, stream_audit.StreamAudit
     pass_down, account_for, note_incoming = session._pass_down, session._account_for, audit.note_incoming

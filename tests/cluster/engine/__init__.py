@@ -22,9 +22,9 @@ from typing import IO
 
 import pytest
 
-from hanse.distribution import cache
-from hanse.lab import hosttools, kind, programs, releases
-from hanse.lab.bare import system
+from hanse.installation.distribution import cache
+from hanse.simulation.lab import hosttools, kind, programs, releases
+from hanse.simulation.lab.bare import system
 from tests.cluster import labs
 from tests.cluster.engine import node
 from tests.programs import KIND

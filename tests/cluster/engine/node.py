@@ -12,10 +12,10 @@ import subprocess
 import time
 from pathlib import Path
 
-from hanse.distribution import cache, debian
-from hanse.distribution.images import archive as images
-from hanse.lab import programs, releases
-from hanse.lab.bare import components
+from hanse.installation.distribution import cache, debian
+from hanse.installation.distribution.images import archive as images
+from hanse.simulation.lab import programs, releases
+from hanse.simulation.lab.bare import components
 
 RECIPE = 3
 """Raised when the image is made in another way, so that a cached one is made again."""

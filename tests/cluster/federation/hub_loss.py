@@ -11,10 +11,10 @@ import shutil
 import signal
 from pathlib import Path
 
-from hanse.distribution import images
-from hanse.lab import state
-from hanse.lab.bare import files, provider
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine
+from hanse.simulation.lab import state
+from hanse.simulation.lab.bare import files, provider
 from tests.cluster import conftest as cluster
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 

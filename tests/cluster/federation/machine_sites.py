@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.lab.bare import provider, system
+from hanse.simulation.lab.bare import provider, system
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, Clusters
 from tests.process import machines as sites

@@ -12,7 +12,7 @@ import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence, Set
 
-from hanse.lab.bare import layout, network
+from hanse.simulation.lab.bare import layout, network
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 
 CODE = """

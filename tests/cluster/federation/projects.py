@@ -15,7 +15,7 @@ from typing import Any
 import yaml
 
 from federation.system import library_settings
-from hanse.apps import locking
+from hanse.apps.packages import locking
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, Manifest

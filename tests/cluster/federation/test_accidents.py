@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from hanse.lab.bare import provider
+from hanse.simulation.lab.bare import provider
 from tests.cluster import searching
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import HUB, Clusters

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from federation.attestation import guest_policy
-from hanse.distribution import images
-from hanse.distribution.images import archive
-from hanse.lab import choose
-from hanse.lab.bare import layout, network, provider
+from hanse.installation.distribution import images
+from hanse.installation.distribution.images import archive
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import layout, network, provider
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters

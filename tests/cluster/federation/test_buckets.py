@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 import pytest
 
-from hanse.lab.bare import layout, network, provider
+from hanse.simulation.lab.bare import layout, network, provider
 from tests.cluster.federation import probes, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster
 from tests.fakes import s3

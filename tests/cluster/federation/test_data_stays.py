@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab.bare import network, provider
+from hanse.simulation.lab.bare import network, provider
 from tests.cluster import searching
 from tests.cluster.federation import traffic, trainings, wire
 from tests.cluster.federation.trainings import HUB, Clusters

@@ -14,9 +14,9 @@ import numpy as np
 import pytest
 import safetensors.numpy
 
-from hanse.distribution import images
-from hanse.lab import choose
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, killing, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
@@ -70,7 +70,7 @@ def train(message, context):
 """
 
 BUILD_IMAGES = """
-from hanse.distribution import images
+from hanse.installation.distribution import images
 print(images.together(images.build(["edge-agent", "client"], print)))
 """
 

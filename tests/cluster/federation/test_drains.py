@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab.bare import provider
+from hanse.simulation.lab.bare import provider
 from tests.cluster import attached_disks, labs
 from tests.cluster.conftest import print_step
 from tests.cluster.federation import conftest, counting, packaged_app, probes, projects, upheavals

@@ -18,8 +18,8 @@ from typing import Any
 
 import pytest
 
-from hanse.lab import choose
-from hanse.lab.bare import files, provider
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import files, provider
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, counting, trainings, upheavals
 from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster

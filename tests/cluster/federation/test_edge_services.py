@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from hanse.lab import interface
 from hanse.simulation.clusters import objects
+from hanse.simulation.lab import interface
 from hanse.simulation.local import scenario
 from tests.cluster import labs
 from tests.cluster.federation import probes, requests_in_a_pod

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from hanse.lab.bare import layout, provider
+from hanse.simulation.lab.bare import layout, provider
 from tests.cluster import labs, searching
 from tests.cluster.federation import counting, killed_trainings, probes, smuggling, trainings
 from tests.cluster.federation.faults import Injector

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from hanse.lab.bare import provider
+from hanse.simulation.lab.bare import provider
 from tests.cluster.federation import counting, traffic
 from tests.cluster.federation.faults import Injector, link_cut
 from tests.cluster.federation.trainings import Clusters, condition, eventually, of_cluster

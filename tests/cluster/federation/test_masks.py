@@ -11,9 +11,9 @@ import numpy as np
 import pytest
 from safetensors.numpy import load_file
 
-from hanse.lab import choose
-from hanse.lab.bare import provider
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import provider
 from tests.cluster import searching
 from tests.cluster.federation import conftest, killing, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from federation.trust import identity
-from hanse.lab import interface
 from hanse.simulation.clusters import objects
+from hanse.simulation.lab import interface
 from hanse.simulation.local import scenario
 from tests.cluster import labs, metrics_server
 from tests.cluster.federation import requests_in_a_pod

@@ -12,7 +12,7 @@ import json
 
 import pytest
 
-from hanse.lab.bare import layout, provider
+from hanse.simulation.lab.bare import layout, provider
 from tests.cluster.federation import probes, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, eventually
 from tests.process import federations

@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.distribution import images
-from hanse.lab import choose, interface
-from hanse.lab.bare import layout
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine, federation
+from hanse.simulation.lab import choose, interface
+from hanse.simulation.lab.bare import layout
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
 from tests.cluster.federation import packaged_app
@@ -36,8 +36,8 @@ CRON_JOB = Path(__file__).resolve().parents[3] / "manifests/gitops/jobs/retrain-
 
 JOIN = """
 import asyncio, sys
-from hanse.distribution import images
-from hanse.lab import choose
+from hanse.installation.distribution import images
+from hanse.simulation.lab import choose
 from hanse.simulation.clusters import engine, federation
 lab, edge = choose.lab(sys.argv[1]), sys.argv[2]
 lab.load([images.together(images.build(engine.TARGETS, print))], [edge])

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 
 from coordinator.operator.enrollment import authority
-from federation.wire import addresses
+from federation.wire.network import addresses
 from tests.cluster.federation import conftest, counting
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually, hanse
 

@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
 from tests.cluster.federation import conftest, trainings
 from tests.cluster.federation.owner_commands import EDGE, LOAD_IMAGES, run_hanse
 from tests.cluster.federation.trainings import HUB, Clusters

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from edge_agent.agent.clients import environment_mounts
-from hanse.lab.bare import provider
+from hanse.simulation.lab.bare import provider
 from tests.cluster.federation import packaged_app, upheavals
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
 from tests.fakes import package_index

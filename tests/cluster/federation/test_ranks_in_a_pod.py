@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hanse.distribution import images
+from hanse.installation.distribution import images
 from tests.cluster import conftest as cluster
 from tests.cluster.federation.trainings import Clusters, condition
 from tests.process.clients import ranked_app

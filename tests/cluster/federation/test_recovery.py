@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import choose, interface
-from hanse.lab.bare import objects
+from hanse.simulation.lab import choose, interface
+from hanse.simulation.lab.bare import objects
 from tests.cluster.federation import conftest, counting, projects, trainings
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually, of_cluster
 from tests.process import federations

@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 import safetensors.numpy
 
-from hanse.distribution import images
-from hanse.lab import choose, interface
-from hanse.lab.bare import layout
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine, federation
+from hanse.simulation.lab import choose, interface
+from hanse.simulation.lab.bare import layout
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
 from tests.cluster.federation import killing, nightly_app, packaged_app, trainings

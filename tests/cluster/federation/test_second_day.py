@@ -20,9 +20,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.installed import bundled
-from hanse.lab import choose
+from hanse.common.installed import bundled
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, counting, trainings
 from tests.cluster.federation.hub_loss import HubNode

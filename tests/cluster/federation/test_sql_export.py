@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution.images import archive
-from hanse.lab import programs
-from hanse.lab.bare import layout, network
+from hanse.installation.distribution.images import archive
+from hanse.simulation.lab import programs
+from hanse.simulation.lab.bare import layout, network
 from tests.cluster.federation import probes, trainings
 from tests.fakes import postgresql
 from tests.process import federations

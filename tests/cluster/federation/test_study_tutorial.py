@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.apps import locking
-from hanse.lab import choose
-from hanse.lab.bare import provider, system
+from hanse.apps.packages import locking
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import provider, system
 from tests.cluster import manual
 from tests.cluster.conftest import print_step
 from tests.cluster.federation import conftest, trainings

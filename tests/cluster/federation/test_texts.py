@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from federation.serving import server_objects
-from hanse.lab import choose
-from hanse.lab.bare import provider
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import provider
 from hanse.simulation.local import scenario
 from tests.cluster.federation import conftest, projects
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, condition, eventually

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import pytest
 
-from hanse.distribution import images
+from hanse.installation.distribution import images
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import counting, faults, trainings
 from tests.cluster.federation.trainings import Clusters, condition, eventually

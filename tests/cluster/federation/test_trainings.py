@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.installed import manifest_files
-from hanse.lab.bare import network, provider
+from hanse.common.installed import manifest_files
+from hanse.simulation.lab.bare import network, provider
 from tests.cluster.federation import trainings
 from tests.cluster.federation.trainings import Clusters, condition, eventually, of_cluster
 

@@ -21,10 +21,10 @@ from pathlib import Path
 import pytest
 
 from federation.system.version import VERSION
-from hanse.distribution import images
-from hanse.lab import choose, interface
-from hanse.lab.bare import layout
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import engine, federation
+from hanse.simulation.lab import choose, interface
+from hanse.simulation.lab.bare import layout
 from tests.cluster import conftest as cluster
 from tests.cluster import labs
 from tests.cluster.federation import counting, faults, projects, trainings, versioned_services

@@ -13,8 +13,8 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from hanse.lab import choose
 from hanse.simulation.clusters import objects
+from hanse.simulation.lab import choose
 from hanse.simulation.local import scenario
 from tests.cluster.federation import conftest, machine_sites, trainings
 from tests.cluster.federation.trainings import HUB, Clusters
@@ -56,7 +56,7 @@ exec "$@"
 AS_AFTER_PIPX = """\
 # Installs the service's copy as `hanse join` does under the system's Python. That needs a package index.
 import pathlib
-from hanse.machine import service
+from hanse.edge.machine import service
 
 service.python = lambda: (pathlib.Path("/usr/bin/python3.13"), "3.13")
 service.build(service.environment(), print)

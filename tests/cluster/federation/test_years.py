@@ -18,12 +18,12 @@ import pytest
 
 from coordinator.operator.enrollment import ca_secrets
 from federation.trust import credentials
-from federation.wire import addresses
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
-from hanse.lab import choose
-from hanse.lab.bare import provider
-from hanse.lab.together import together
+from federation.wire.network import addresses
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.bare import provider
+from hanse.simulation.lab.together import together
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import conftest, counting, trainings, upheavals
 from tests.cluster.federation.trainings import HUB, Clusters, eventually

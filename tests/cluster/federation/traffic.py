@@ -6,7 +6,7 @@ import json
 import subprocess
 from typing import Literal
 
-from hanse.lab.bare import layout, network
+from hanse.simulation.lab.bare import layout, network
 
 Direction = Literal["down", "up"]
 

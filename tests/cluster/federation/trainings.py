@@ -23,9 +23,9 @@ from typing import Any
 import yaml
 
 from federation.apps import bundle
-from hanse.lab import base
-from hanse.lab import interface as labs
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import base
+from hanse.simulation.lab import interface as labs
 from tests.cluster import labs as cluster_labs
 from tests.fakes import resources
 from tests.process import federations

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 
-from federation.wire import addresses
+from federation.wire.network import addresses
 from tests.cluster import conftest as cluster
 from tests.cluster.federation import killing, trainings
 from tests.cluster.federation.trainings import HUB, Clusters, eventually

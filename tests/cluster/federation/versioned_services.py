@@ -26,8 +26,8 @@ while True:
 """
 INSTALL = """
 import asyncio, sys
-from hanse.distribution import images
-from hanse.lab import choose
+from hanse.installation.distribution import images
+from hanse.simulation.lab import choose
 from hanse.simulation.clusters import engine, federation
 lab, edges = choose.lab(sys.argv[1]), sys.argv[2:]
 lab.load([images.together(images.build(engine.TARGETS, print))], ["hub", *edges])

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from hanse.lab.bare import network
+from hanse.simulation.lab.bare import network
 
 _CAPTURE = """
 import signal, socket, struct, sys

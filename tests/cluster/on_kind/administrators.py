@@ -10,8 +10,8 @@ from collections.abc import Mapping
 
 import yaml
 
-from hanse.lab import interface
-from hanse.lab.together import together
+from hanse.simulation.lab import interface
+from hanse.simulation.lab.together import together
 from tests.cluster.conftest import print_step
 from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters, eventually
 from tests.cluster.on_kind.conftest import EDGES

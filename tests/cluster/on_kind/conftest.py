@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
-from hanse.lab import choose
-from hanse.lab.together import together
+from hanse.installation.distribution import images
 from hanse.simulation.clusters import federation
+from hanse.simulation.lab import choose
+from hanse.simulation.lab.together import together
 from tests.cluster import engine, manual
 from tests.cluster.conftest import CHECKOUT, print_step
 from tests.cluster.federation.trainings import HUB, Clusters

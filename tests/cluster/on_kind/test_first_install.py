@@ -17,10 +17,10 @@ from pathlib import Path
 import pytest
 
 from federation.system.version import VERSION
-from hanse.distribution import cache
-from hanse.distribution.images.targets import ENVIRONMENT
-from hanse.lab import hosttools, interface, programs, releases
-from hanse.lab.bare import inside
+from hanse.installation.distribution import cache
+from hanse.installation.distribution.images.targets import ENVIRONMENT
+from hanse.simulation.lab import hosttools, interface, programs, releases
+from hanse.simulation.lab.bare import inside
 from tests.cluster import engine, labs, recipe_tools
 from tests.cluster.manual import ROOT, Shell
 from tests.cluster.on_kind.conftest import LAB

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import images
+from hanse.installation.distribution import images
 from tests.fakes import release_files
 
 pytestmark = pytest.mark.full

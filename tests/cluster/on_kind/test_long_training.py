@@ -18,8 +18,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab import interface
-from hanse.lab.together import together
+from hanse.simulation.lab import interface
+from hanse.simulation.lab.together import together
 from tests.cluster import engine
 from tests.cluster.conftest import print_step
 from tests.cluster.federation import counting, faults, private_tables, projects, trainings

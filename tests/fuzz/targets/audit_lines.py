@@ -14,7 +14,8 @@ from typing import Any
 import typer
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from federation.audit import events, files, verification
+from edge_agent.audit import verification
+from federation.audit import events, files
 from hanse.cli.edge import audit
 from tests.fuzz import scratch
 

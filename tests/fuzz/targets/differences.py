@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from federation.wire import codec, delta_encoding
+from federation.wire.encoding import codec, delta_encoding
 from tests.fuzz import inputs
 
 _DIGEST = b"d" * 32

@@ -12,11 +12,12 @@ import io
 from collections.abc import Iterator
 from typing import Any
 
-from federation.kube import errors, memory
-from hanse.api_server import kube_api
-from hanse.backup import archives, exporting, importing
-from hanse.session.errors import Refused
-from hanse.session.session import Session
+from coordinator.operator.kube import memory
+from federation.kube import errors
+from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.upkeep.backup import archives, exporting, importing
 from tests.fakes import specs
 from tests.fuzz import inputs
 

@@ -16,10 +16,10 @@ from google.protobuf import json_format
 
 from edge_agent.gate.filtering import drafts, inbox, message_files, reading
 from edge_agent.gate.filters import chain, replies
-from federation.api import release as api
+from federation.api.owner_rules import release as api
 from federation.flower import messages
-from federation.wire import codec, digests, frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, digests, frames
 from tests.fakes import filtered_edge
 from tests.fuzz import inputs, scratch
 

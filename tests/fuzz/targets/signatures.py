@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, rsa
 
 from federation.api import errors as api_errors
 from federation.apps import errors, signatures
-from hanse.apps import signature_files
+from hanse.apps.signatures import signature_files
 from tests.fuzz import inputs, scratch
 
 _COSIGN = pathlib.Path(__file__).parents[2] / "golden" / "cosign"

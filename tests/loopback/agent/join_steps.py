@@ -3,7 +3,7 @@
 import base64
 
 from federation.trust import identity as identities
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 from tests.fakes import certificates
 from tests.fakes.terminal import Terminal
 

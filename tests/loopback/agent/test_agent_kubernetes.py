@@ -22,19 +22,21 @@ from edge_agent.agent import credentials, hub_link
 from edge_agent.agent.clients import client_workloads, state_claims
 from edge_agent.agent.owner import owner_watch, owner_webhook
 from edge_agent.agent.platforms import departure, identity_secret
+from edge_agent.audit import writer
 from edge_agent.gate import local_certificates, routes
 from federation.api import leaving
-from federation.audit import events, writer
+from federation.audit import events
 from federation.audit import files as audit_files
 from federation.kube import client, errors
 from federation.runtime import interface
 from federation.system import tasks
 from federation.trust import certificates, tls
-from federation.wire import addresses, denials, hanse_pb2, protocol
+from federation.wire import denials, hanse_pb2, protocol
+from federation.wire.network import addresses
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.datasets import reloads
 from hanse.edge.reviews import halts
-from hanse.session.session import Session
 from tests.chaos import proxy
 from tests.fakes import agent_link, controlplane, kubernetes_edge, resources, trainers, waiting
 from tests.fakes.kubernetes_edge import CLIENTS, Agent, Cluster, container

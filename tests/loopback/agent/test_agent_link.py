@@ -11,14 +11,15 @@ from typing import Any
 
 import pytest
 
+from coordinator.access import authorisation
 from edge_agent.agent import app, client_runner, credentials, hub_link
 from edge_agent.agent.platforms import process_backend
 from edge_agent.client import config as client_config
 from edge_agent.gate import holds, local_certificates, routes
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.runtime import interface, processes
 from federation.system import durable
-from federation.trust import authorisation, certificates
+from federation.trust import certificates
 from federation.trust import credentials as trust
 from federation.trust import identity as identities
 from federation.wire import denials, hanse_pb2

@@ -13,9 +13,12 @@ from edge_agent.client import config as client_config
 from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.gate.privacy import budget_file
 from edge_agent.policy.privacy import accountant, budget
-from federation.api import approvals, gate_terms, kept_models, policy, reasons
+from federation.api import gate_terms, policy
+from federation.api.owner_rules import approvals
+from federation.api.statuses import kept_models, reasons
 from federation.apps import owner_settings
-from federation.wire import assignments, denials, hanse_pb2, served_models
+from federation.wire import denials, hanse_pb2
+from federation.wire.messages import assignments, served_models
 from tests.fakes import agent_link, waiting, wired_edge
 from tests.fakes.wired_edge import NAMESPACE, Job, WiredEdge, name_client
 

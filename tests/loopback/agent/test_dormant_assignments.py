@@ -5,7 +5,7 @@ import dataclasses
 import datetime as dt
 
 from edge_agent.agent.platforms import process_backend
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import agent_link, waiting, wired_edge
 from tests.fakes.wired_edge import WiredEdge
 

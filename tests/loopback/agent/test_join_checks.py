@@ -16,10 +16,11 @@ import pytest
 from federation.kube import client
 from federation.trust import bundle
 from federation.trust import identity as identities
-from hanse.api_server import kube_api, lab_addresses
-from hanse.edge.membership import edge_manifests, installed, joining, leaving, name_check
-from hanse.session.errors import Failed, Refused
-from hanse.session.session import Session
+from hanse.common.api_server import kube_api, lab_addresses
+from hanse.common.session.errors import Failed, Refused
+from hanse.common.session.session import Session
+from hanse.edge.membership import installed, joining, leaving, name_check
+from hanse.installation import edge_manifests
 from tests.fakes import certificates, enrollment_server, running_hub, terminal
 from tests.loopback.agent import join_steps
 from tests.loopback.agent.member_edges import ALSO_FOR_ZURICH, FOR_ZURICH, Edge

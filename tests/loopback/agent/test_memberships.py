@@ -19,15 +19,16 @@ from coordinator.operator.sessions import duplicates
 from edge_agent.agent import hub_link
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.credentials import MembershipEnded
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.kube import stores
 from federation.trust import credentials
 from federation.trust import directory as trust_directory
 from federation.wire import hanse_pb2
 from hanse.cli.membership import memberships
-from hanse.edge.membership import edge_manifests, name_check
-from hanse.hub import clusters
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
+from hanse.edge.membership import name_check
+from hanse.hub.administration import clusters
+from hanse.installation import edge_manifests
 from tests.fakes import running_hub, waiting, written
 from tests.loopback.agent.member_edges import ALSO_FOR_ZURICH, Edge
 

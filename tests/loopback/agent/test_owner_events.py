@@ -12,8 +12,9 @@ import pytest
 
 from edge_agent.agent import hub_link
 from edge_agent.agent.owner import owner_events, owner_metrics, owner_objects
-from federation.api import approvals, dataset_privacy
-from federation.audit import events, files, writer
+from edge_agent.audit import writer
+from federation.api.owner_rules import approvals, dataset_privacy
+from federation.audit import events, files
 from federation.kube import client
 from tests.fakes import controlplane, kubernetes_edge
 

@@ -15,8 +15,8 @@ from safetensors.numpy import save_file
 
 from coordinator.aggregator import config, final_report, hub_messages
 from coordinator.aggregator.rounds import round_rules
+from coordinator.telemetry import trace_ids
 from federation.models import round_history, stored_models
-from federation.telemetry import trace_ids
 from federation.wire import denials
 from tests.fakes import exchange, otlp, owned_edge
 from tests.fakes.hub import render

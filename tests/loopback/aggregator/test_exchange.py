@@ -17,7 +17,8 @@ from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events
 from edge_agent.client import config
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from federation.flower import host
 from federation.system.version import VERSION
 from federation.wire import limits as wire_limits

@@ -17,10 +17,10 @@ from coordinator.aggregator.journal import errors
 from coordinator.aggregator.resume import call_history
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import grid as grids
-from edge_agent.client import saved_state
+from edge_agent.client.state import saved_state
 from federation.flower import host
 from federation.system import failpoints
-from federation.wire import outbox
+from federation.wire.streams import outbox
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
 from tests.fakes import journals, system_calls

@@ -15,11 +15,14 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, Message, MetricRecord, RecordDict
 
+from coordinator.access import authorisation
 from coordinator.aggregator.exchange import admission
 from federation.flower import messages as flower_messages
-from federation.trust import authorisation, calls, certificates, credentials
-from federation.wire import codec, denials, digests, frames, outbox, protocol
+from federation.trust import calls, certificates, credentials
+from federation.wire import denials, protocol
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, digests, frames
+from federation.wire.streams import outbox
 from tests.fakes import exchange as fakes
 
 import grpc.aio  # isort: skip  # after federation.trust

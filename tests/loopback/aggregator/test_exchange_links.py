@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
-from edge_agent.client import dialer
+from edge_agent.client.connection import dialer
 from federation.trust import pinning
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes

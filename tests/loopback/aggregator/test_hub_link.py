@@ -13,7 +13,7 @@ import pytest
 
 from coordinator.aggregator import coordinator_link, final_report, progress_collector
 from coordinator.aggregator.rounds import instructions
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.models import round_history
 from federation.trust import credentials
 from federation.trust import identity as identities

@@ -9,9 +9,9 @@ from flwr.app import Message
 from coordinator.aggregator.exchange import server as exchange_server
 from edge_agent.gate import local_certificates
 from federation.api import training
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.wire import hanse_pb2 as pb
-from federation.wire import pacing
+from federation.wire.streams import pacing
 from tests.fakes import exchange as fakes
 from tests.fakes import filtered_edge, gated_edge
 from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of, weights

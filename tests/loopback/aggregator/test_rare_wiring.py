@@ -10,10 +10,10 @@ from flwr.app import Context, Error, Message
 
 from coordinator.aggregator import final_report
 from coordinator.aggregator.journal import database, masked_attempts, schema
+from coordinator.telemetry import trace_ids
 from federation.apps import environment
 from federation.flower.internals import Check
 from federation.system import version
-from federation.telemetry import trace_ids
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import exchange, otlp, owned_edge
 from tests.fakes.hub import render

@@ -20,7 +20,7 @@ from flwr.serverapp.strategy import FedAvg
 from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.rounds import events, round_rules
 from coordinator.aggregator.serverapp import observer
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.flower import watch
 from tests.fakes import exchange as fakes
 from tests.fakes import strategy_runs

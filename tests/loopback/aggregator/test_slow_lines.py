@@ -13,13 +13,16 @@ from flwr.app import Message
 
 from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.exchange import server as exchange_server
-from edge_agent.client import downloads, saved_state
+from edge_agent.client.connection import downloads
+from edge_agent.client.state import saved_state
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.audit import events
 from federation.flower import messages
-from federation.wire import exchange_call, frames, limits
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import frames
+from federation.wire.streams import exchange_call
 from tests.fakes import exchange as fakes
 from tests.fakes import gated_edge, waiting
 from tests.fakes.fine_tuning import content, one_round, train, tuned, values_of, weights

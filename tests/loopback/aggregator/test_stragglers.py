@@ -14,8 +14,9 @@ import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 
 from coordinator.aggregator.rounds import events
-from edge_agent.client import saved_state
-from federation.api import reasons, training
+from edge_agent.client.state import saved_state
+from federation.api import training
+from federation.api.statuses import reasons
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting

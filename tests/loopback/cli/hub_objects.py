@@ -13,7 +13,7 @@ import pytest
 from coordinator.operator.enrollment import authority
 from coordinator.operator.storage import cluster_objects
 from federation.kube import stores
-from hanse.hub import teams
+from hanse.hub.administration import teams
 from tests.fakes import controlplane, kubectl, resources
 from tests.fakes.resources import namespace
 from tests.fakes.terminal import Terminal

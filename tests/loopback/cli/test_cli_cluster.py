@@ -18,19 +18,20 @@ import yaml
 from cryptography.hazmat.primitives.asymmetric import ec
 from typer import testing
 
+from coordinator.models import model_store
 from coordinator.operator.enrollment import certificate_authority, token_secrets, tokens
 from coordinator.operator.storage import cluster_objects
 from federation.api import leaving
 from federation.apps import bundle as bundles
 from federation.apps import written_files
 from federation.kube import client
-from federation.models import model_store, object_stores
+from federation.models import object_stores
 from federation.runtime import pod_defaults
 from federation.trust import bundle, keys
 from federation.trust import identity as identities
 from hanse.cli import root
 from hanse.cli.membership import memberships
-from hanse.display import tables
+from hanse.common.display import tables
 from tests.fakes import controlplane, kubectl, resources, s3, terminal
 from tests.fakes.resources import claim, namespace
 from tests.fakes.terminal import Terminal

@@ -4,7 +4,8 @@ import asyncio
 
 import pytest
 
-from federation.api import crds, policy
+from federation.api import policy
+from federation.api.schemas import crds
 from federation.kube import client, errors
 from hanse.edge.reviews import omitted_fields
 from tests.fakes import resources

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from edge_agent.client import saved_state
+from edge_agent.client.state import saved_state
 from federation.runtime import interface
 from tests.fakes import exchange, gated_edge, gpus
 from tests.loopback.clients import client_site

@@ -9,12 +9,13 @@ from collections.abc import Iterator
 import pytest
 
 from coordinator.aggregator.exchange import client_output
-from edge_agent.client import app_output
+from coordinator.telemetry import app_lines
+from edge_agent.client.connection import app_output
 from edge_agent.gate import output_limit
 from federation.api import training
-from federation.telemetry import app_lines, logs
-from federation.wire import frames
+from federation.telemetry import logs
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import frames
 from tests.fakes import exchange as fakes
 from tests.fakes import gated_edge, waiting
 from tests.fakes.gated_edge import GatedEdge

@@ -12,7 +12,7 @@ from flwr.app import ConfigRecord, Message, RecordDict
 from coordinator.aggregator.driver import mailbox
 from edge_agent.client import config
 from edge_agent.gate.observations import Obstacle
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.models import round_history
 from federation.runtime import interface
 from tests.fakes import exchange, gated_edge

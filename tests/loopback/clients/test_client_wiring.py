@@ -11,7 +11,7 @@ from flwr.compat.common import recorddict_compat
 
 from edge_agent.client import config
 from federation.flower import arrays as flower_arrays
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 from tests.loopback.clients.wired_client import ASSIGNMENT, COMPONENTS, Edge

@@ -11,7 +11,7 @@ from flwr.app import Message, RecordDict
 from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
 from federation.system import forkserver
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import exchange as fakes
 from tests.process import running
 

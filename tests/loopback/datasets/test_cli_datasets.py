@@ -15,8 +15,8 @@ import pytest
 import yaml
 from safetensors import numpy as safetensors
 
+from coordinator.models.training_view import KIND
 from federation.kube import client, object_watch
-from federation.models.training_view import KIND
 from tests.fakes import resources, terminal
 from tests.fakes.terminal import Terminal
 

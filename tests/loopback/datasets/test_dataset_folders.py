@@ -7,10 +7,10 @@ import pytest
 
 from federation.kube import errors
 from federation.runtime import interface
-from hanse.doctor import dataset_checks
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.reviews import approvals
-from hanse.session.session import Session
+from hanse.upkeep.doctor import dataset_checks
 from tests.fakes import controlplane, kubernetes_edge, resources
 
 pytestmark = pytest.mark.controlplane

@@ -10,7 +10,8 @@ import pathlib
 
 import pytest
 
-from federation.kube import client, errors, leases
+from coordinator.operator.kube import leases
+from federation.kube import client, errors
 from tests.fakes import controlplane, resources, waiting
 
 pytestmark = pytest.mark.controlplane

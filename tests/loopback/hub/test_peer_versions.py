@@ -9,7 +9,7 @@ import structlog.testing
 from coordinator.aggregator import final_report
 from coordinator.operator.aggregators import aggregator_state
 from edge_agent.agent import hub_link, hub_sender
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.kube import stores
 from federation.system import tasks
 from federation.system.version import VERSION

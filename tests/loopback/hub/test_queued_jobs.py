@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import pytest
 
-from federation.api import queues
+from federation.api.fields import queues
 from federation.runtime import interface, jobs, pods, queued_jobs
 from tests.fakes import waiting
 from tests.fakes.job_runtime import Place, nexts, place  # noqa: F401

@@ -17,9 +17,9 @@ from edge_agent.agent.clients import client_workloads, kept_logs
 from edge_agent.agent.platforms import identity_secret
 from federation.kube import client, errors, kinds, stores
 from federation.runtime import informer_cache, interface, jobs, pods
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.hub import cluster_logs
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 from tests.fakes import api_server, kubelet, waiting
 
 NAMESPACE = "hospitals"

@@ -9,7 +9,7 @@ import pytest
 from federation.api import meta
 from federation.kube import client, errors, object_watch, stores
 from federation.wire import hanse_pb2 as pb
-from federation.wire import offered
+from federation.wire.messages import offered
 from tests.fakes import resources
 from tests.unit.federation.api import bad_trainings
 

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from federation.api import validation
+from federation.api.schemas import validation
 from federation.kube import client
 
 EXAMPLES = Path(__file__).parents[3] / "examples"

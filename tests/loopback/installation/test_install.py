@@ -13,9 +13,9 @@ import pytest
 from typer import testing
 
 from federation.system.version import VERSION
-from hanse.distribution import image_tags
 from hanse.edge.membership import installed, joining
-from hanse.hub import hub_manifests
+from hanse.hub.administration import hub_manifests
+from hanse.installation import image_tags
 from tests.fakes import controlplane, kubectl, terminal
 from tests.fakes.waiting import until
 from tools import container_images

@@ -16,12 +16,12 @@ from typing import Any
 import pytest
 import yaml
 
+from coordinator.operator.kube import round_history as stored
 from coordinator.operator.storage import cluster_objects, round_histories
 from federation.kube import client, errors
-from federation.kube import round_history as stored
 from federation.models import round_history
 from federation.runtime import interface, pods, queued_jobs
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 from tests.fakes import controlplane, kubectl, permissions
 from tests.fakes import foreign_kinds as foreign
 

@@ -9,8 +9,8 @@ import sys
 import pytest
 
 from coordinator.aggregator.recording import spans, tracing
+from coordinator.telemetry import trace_ids
 from federation.models import round_history
-from federation.telemetry import trace_ids
 from tests.fakes import controlplane, otlp
 
 STARTED = 1_766_000_000.0

@@ -10,7 +10,7 @@ from federation.trust import tls  # noqa: F401  # before grpc
 import grpc  # isort: skip
 import grpc.aio  # isort: skip
 
-from federation.wire import keepalive
+from federation.wire.network import keepalive
 from tests.chaos import proxy as proxies
 
 

@@ -11,8 +11,8 @@ from coordinator.operator.sni_router import envoy, files
 from edge_agent.agent import credentials as agent_credentials
 from federation.system import operating_system
 from federation.trust import credentials, name_filters
-from federation.wire import addresses
 from federation.wire.bandwidth import throttling
+from federation.wire.network import addresses
 from tests.fakes import exchange, gated_edge, routers, running_hub
 from tests.loopback.network import door_scene
 

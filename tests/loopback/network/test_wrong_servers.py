@@ -11,12 +11,12 @@ import threading
 import aiohttp
 import pytest
 
+from coordinator.models import model_store
 from edge_agent.fetch import storage
 from federation import http_requests
 from federation.kube import client
-from federation.models import model_store
 from federation.serving import steps
-from federation.wire import tunnels
+from federation.wire.network import tunnels
 from hanse.ui import pod_metrics
 from tests.fakes import controlplane, wrong_servers
 

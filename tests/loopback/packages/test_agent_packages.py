@@ -16,7 +16,7 @@ import pytest
 
 from edge_agent.agent.clients import environment_mounts
 from edge_agent.packages import build_request
-from federation.api import kept_models
+from federation.api.statuses import kept_models
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.kube import errors

@@ -13,7 +13,7 @@ import pytest
 
 from coordinator.aggregator.packages import index_fetch
 from federation import index_downloads
-from federation.api import package_indexes
+from federation.api.fields import package_indexes
 from federation.apps import lock as locks
 from federation.apps import package_store
 from tests.fakes import disks, package_index, wheels

@@ -15,12 +15,12 @@ from edge_agent.agent.clients import app_environments
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.platforms import machine_backend
 from edge_agent.policy import decision
-from federation.api import reasons
+from edge_agent.sandboxes import runtime
+from federation.api.statuses import reasons
 from federation.apps import bundle, lock_summary
-from federation.runtime.sandboxes import runtime
 from federation.system import tasks
-from federation.wire import assignments
 from federation.wire.bandwidth import throttling
+from federation.wire.messages import assignments
 from tests.fakes import exchange as fakes
 from tests.fakes import sandbox_host
 from tests.loopback.packages import delivered_app as delivery

@@ -19,7 +19,7 @@ import pytest
 from coordinator.aggregator import config, final_report
 from coordinator.aggregator.packages import preparation, receiver
 from edge_agent.packages import fetching
-from federation.api import package_indexes
+from federation.api.fields import package_indexes
 from federation.apps import bundle, image_probe, layout, package_store
 from federation.apps import lock as locks
 from federation.trust import identity as identities

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from playwright.async_api import Browser, expect
 
-from federation.api import failures
+from federation.api.statuses import failures
 from federation.models import round_history
 from hanse.results import outcomes
 from hanse.ui import run_directories

@@ -13,9 +13,9 @@ from aiohttp import test_utils, web
 from playwright.async_api import Browser, Page, expect
 
 from federation.apps import bundle
+from hanse.common.session.session import Session
 from hanse.edge import access
 from hanse.edge.reviews import approvals
-from hanse.session.session import Session
 from hanse.ui import server
 from tests.fakes import browser, controlplane, kubernetes_edge, owner_page
 

@@ -17,14 +17,14 @@ import pytest
 from playwright import async_api
 from playwright.async_api import expect
 
+from coordinator.models.runs import Notes
 from federation.api import sentences, service
 from federation.kube import client
 from federation.models import round_history
-from federation.models.runs import Notes
 from federation.serving import predictors, request_metrics
 from federation.serving import server as model_server
+from hanse.common.session.session import Session
 from hanse.results import live_status, outcomes, run_notes
-from hanse.session.session import Session
 from hanse.ui import hub, run_directories, server
 from tests.fakes import api_server, awkward_runs, browser, file_app, histories
 from tests.loopback.pages.browsing import assert_fits, serving

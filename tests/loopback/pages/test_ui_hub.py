@@ -11,11 +11,11 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 from typing import Any
 
+from coordinator.operator.kube import round_history as stored
 from federation.api import meta
 from federation.kube import client
-from federation.kube import round_history as stored
 from federation.models import round_history
-from hanse.session.session import Session
+from hanse.common.session.session import Session
 from hanse.ui import hub, trainings
 from tests.fakes import controlplane, histories, waiting
 

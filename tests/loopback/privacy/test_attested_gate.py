@@ -15,8 +15,7 @@ import pytest
 from coordinator.aggregator import app_loader, config, hosts, past, progress_collector, service
 from coordinator.aggregator import certificate as aggregator_certificate
 from coordinator.aggregator.serverapp import loading
-from edge_agent.gate import attestation
-from federation import gate_key
+from edge_agent.gate import attestation, gate_key
 from federation.attestation import guest_policy
 from federation.policy import members
 from federation.trust import calls

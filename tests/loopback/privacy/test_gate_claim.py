@@ -14,7 +14,8 @@ from edge_agent.agent.gate_control import gate_claim, gate_claim_trial
 from edge_agent.agent.platforms import lost_agents
 from federation.kube import client, errors
 from federation.runtime import pods
-from hanse.edge.membership import applying, edge_manifests, gate_mounts
+from hanse.edge.membership import gate_mounts
+from hanse.installation import applying, edge_manifests
 from tests.fakes import controlplane, kubernetes_edge, waiting
 
 pytestmark = pytest.mark.controlplane

@@ -15,12 +15,14 @@ import pytest
 import structlog.testing
 from flwr.app import Array, ConfigRecord, MetricRecord, RecordDict
 
+from edge_agent.audit import verification
 from edge_agent.gate import hold_watch, holds, routes
 from edge_agent.gate.filtering import drafts, inbox
-from federation.api import release
-from federation.audit import events, files, verification
-from federation.wire import codec, limits
+from federation.api.owner_rules import release
+from federation.audit import events, files
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec
 from tests.conformance.apps.payloads import kinds
 from tests.fakes import filtered_edge, system_calls, waiting
 from tests.fakes.filtered_edge import FilteredEdge, content_of, message, records, reply, running

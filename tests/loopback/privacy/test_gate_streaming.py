@@ -12,12 +12,14 @@ import socket
 import grpc.aio
 import pytest
 
+from coordinator.access import authorisation
 from edge_agent.gate import activity, hold_watch, holds, local_certificates, routes, streaming, upstream
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.audit import files
-from federation.trust import authorisation, credentials, directory
-from federation.wire import denials, frames
+from federation.trust import credentials, directory
+from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import frames
 from tests.chaos import proxy as proxies
 from tests.fakes import exchange as fakes
 from tests.fakes import gated_edge, http_proxy, system_calls, waiting

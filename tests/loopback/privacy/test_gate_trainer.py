@@ -9,8 +9,8 @@ import structlog.testing
 from edge_agent.gate import routes
 from edge_agent.policy.privacy import budget, integer_grid
 from federation.audit import events, files
-from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import frames
 from tests.fakes import filtered_edge, trainers, waiting
 from tests.fakes.filtered_edge import content_of, message, reply
 

@@ -9,7 +9,7 @@ import stat
 import pytest
 
 from edge_agent.gate import activity, app, config, hold_watch, holds, local_certificates, routes
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.audit import files
 from federation.trust import directory
 from tests.fakes import exchange, gated_edge, system_calls, waiting

@@ -16,8 +16,8 @@ from flwr.app import Array, ArrayRecord
 from edge_agent.gate import routes
 from federation.masks import member, messages
 from federation.policy import members
-from federation.wire import codec, frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, frames
 from tests.fakes import filtered_edge as fakes
 
 MODEL = {"weights": np.zeros(3, np.float32)}

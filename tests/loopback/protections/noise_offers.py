@@ -6,8 +6,8 @@ from typing import Any
 
 from federation.api import gate_terms
 from federation.masks import messages
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 from tests.fakes import filtered_edge, owned_edge, trainers
 from tests.fakes.owned_edge import Answer, OwnedEdge
 

@@ -9,11 +9,15 @@ from typing import Any
 import pytest
 
 from edge_agent.parts import division_files, partitioning, person_lines
-from federation.api import app_packages, gate_terms, kept_models, queues
+from federation.api import gate_terms
+from federation.api.fields import queues
+from federation.api.owner_rules import app_packages
+from federation.api.statuses import kept_models
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.runtime import queued_jobs
-from federation.wire import assignments, hanse_pb2, served_models
+from federation.wire import hanse_pb2
+from federation.wire.messages import assignments, served_models
 from tests.fakes import agent_link, owned_edge, waiting, wheels, wired_edge
 from tests.fakes.wired_edge import WiredEdge, name_client
 from tests.process import federations

@@ -12,12 +12,12 @@ from edge_agent.gate import routes, sessions
 from edge_agent.gate.privacy import step
 from edge_agent.policy.privacy import budget
 from federation.api import gate_terms
-from federation.api import release as release_api
+from federation.api.owner_rules import release as release_api
 from federation.audit import events as audit_events
 from federation.audit import files as audit_files
 from federation.masks import messages
-from federation.wire import codec
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
 from tests.fakes import confidential, gates_in_memory, owned_edge, system_calls
 from tests.fakes.filtered_edge import message, records
 from tests.fakes.owned_edge import OwnedEdge, exchange

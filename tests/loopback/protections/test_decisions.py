@@ -8,7 +8,8 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from edge_agent.policy import decision
-from federation.api import app_packages, approvals, policy
+from federation.api import policy
+from federation.api.owner_rules import app_packages, approvals
 from federation.apps import signatures
 from tests.fakes import owned_edge
 from tests.fakes.owned_edge import DIGEST, OwnedEdge

@@ -4,7 +4,8 @@ import pathlib
 
 import pytest
 
-from federation.audit import events, privacy_records, writer
+from edge_agent.audit import privacy_records, writer
+from federation.audit import events
 from tests.fakes import audit_pages, masked_edges, owned_edge
 from tests.fakes.filtered_edge import message, records
 from tests.fakes.masked_edges import MaskedEdges

@@ -8,8 +8,8 @@ import pytest
 
 from edge_agent.gate import local_certificates, routes
 from federation.trust import directory
-from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import frames
 from tests.fakes import agent_link, audit_pages, filtered_edge, owned_edge, waiting, wired_edge
 from tests.fakes.filtered_edge import message, records
 from tests.fakes.owned_edge import Answer, OwnedEdge

@@ -17,9 +17,10 @@ from coordinator.operator.model_services import (
 )
 from coordinator.operator.model_services.planning import edge_serving, served_models
 from coordinator.operator.planning import prerequisites
-from federation.api import reasons, server_pods, service
+from federation.api import service
+from federation.api.statuses import reasons, server_pods
 from federation.kube import client
-from federation.wire import served_models as wire
+from federation.wire.messages import served_models as wire
 from tests.fakes import resources
 
 pytestmark = [pytest.mark.controlplane, pytest.mark.asyncio]

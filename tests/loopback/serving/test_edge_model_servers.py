@@ -20,13 +20,16 @@ from cryptography.hazmat.primitives import serialization
 
 from edge_agent.agent import kube_objects
 from edge_agent.agent.serving import choice, model_servers, server_pods
-from federation.api import approvals, kept_models, meta
+from federation.api import meta
+from federation.api.owner_rules import approvals
+from federation.api.statuses import kept_models
 from federation.apps import bundle, signatures
 from federation.kube import errors
 from federation.system import tasks
 from federation.trust import keys
-from federation.wire import hanse_pb2, served_models
-from hanse.edge.membership import edge_manifests
+from federation.wire import hanse_pb2
+from federation.wire.messages import served_models
+from hanse.installation import edge_manifests
 from tests.fakes import agent_link, controlplane, kubernetes_edge, personal_app
 
 pytestmark = pytest.mark.controlplane

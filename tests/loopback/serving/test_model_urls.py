@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from federation.api import model_urls
+from federation.api.fields import model_urls
 from federation.kube import client, errors
 from tests.fakes import resources
 

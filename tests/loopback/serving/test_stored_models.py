@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 
 from coordinator.aggregator.journal import lock
+from coordinator.models import model_store
 from coordinator.operator.storage import cluster_objects, finished_records
 from federation.apps import bundle
-from federation.models import model_store
 from hanse.apps import on_clusters
 from tests.fakes import resources, s3, stored_models, terminal
 from tests.loopback.datasets import upload_node

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.models import model_store
+from coordinator.models import model_store
 from federation.trust import identity
 from tests.fakes import certificates
 

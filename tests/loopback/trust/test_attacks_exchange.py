@@ -20,6 +20,7 @@ import numpy as np
 import pytest
 from flwr.app import Array, ArrayRecord, ConfigRecord, Message, RecordDict
 
+from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import hosts, hub_messages, progress_collector
 from coordinator.aggregator.driver import app_handle, mailbox
 from coordinator.aggregator.exchange import servicer
@@ -32,11 +33,12 @@ from coordinator.aggregator.serverapp import grid
 from coordinator.aggregator.updates import checks, verification
 from federation.api import training
 from federation.flower import host, messages
-from federation.trust import authorisation, interceptors
 from federation.trust import identity as identities
-from federation.wire import codec, denials, digests, frames, outbox, transfers
+from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec, digests, frames
+from federation.wire.streams import outbox, transfers
 from tests.fakes import certificates
 from tests.fakes import exchange as fakes
 from tests.fakes.waiting import until_async as until

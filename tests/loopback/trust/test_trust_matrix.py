@@ -15,8 +15,9 @@ import grpc.aio
 import pytest
 from google.protobuf.descriptor import MethodDescriptor
 
-from federation.trust import authorisation, calls, interceptors
-from federation.trust.authorisation import Listener, Revocations
+from coordinator.access import authorisation, interceptors
+from coordinator.access.authorisation import Listener, Revocations
+from federation.trust import calls
 from federation.trust.identity import (
     AggregatorIdentity,
     ClientIdentity,

@@ -13,8 +13,9 @@ import grpc
 import grpc.aio
 import pytest
 
-from federation.trust import authorisation, calls, credentials, interceptors, pinning
-from federation.trust.authorisation import Revocations
+from coordinator.access import authorisation, interceptors
+from coordinator.access.authorisation import Revocations
+from federation.trust import calls, credentials, pinning
 from federation.trust.identity import ClusterIdentity, CoordinatorIdentity
 from federation.wire import denials, hanse_pb2, hanse_pb2_grpc
 from federation.wire.bandwidth import throttling

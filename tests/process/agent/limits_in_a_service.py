@@ -7,8 +7,8 @@ import json
 import sys
 from pathlib import Path
 
+from edge_agent.sandboxes import cgroups, runtime
 from federation.runtime import interface
-from federation.runtime.sandboxes import cgroups, runtime
 
 FORKS = """
 import os, time

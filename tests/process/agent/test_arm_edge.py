@@ -11,7 +11,7 @@ import numpy as np
 import pytest
 from safetensors.numpy import load_file
 
-from federation import gate_key
+from edge_agent.gate import gate_key
 from tests.fakes import emulated_arm, waiting
 from tests.process import federations, hubs, masked
 from tests.process import machines as sites

@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from federation.audit import events, files, writer
+from edge_agent.audit import writer
+from federation.audit import events, files
 from tests.fakes import disks
 from tests.process import federations
 from tests.process import machines as sites

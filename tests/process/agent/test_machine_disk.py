@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from edge_agent.agent.machine import disk
-from federation.api import reasons
+from federation.api.statuses import reasons
 from tests.fakes import disks
 from tests.process import federations
 from tests.process import machines as sites

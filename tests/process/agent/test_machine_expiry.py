@@ -10,7 +10,7 @@ import time
 import pytest
 
 from federation.trust import credentials
-from hanse.machine import service
+from hanse.edge.machine import service
 from tests.process import machines as sites
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.machine, pytest.mark.full]

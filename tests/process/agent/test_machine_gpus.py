@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 from tests.fakes import gpus
 from tests.process import federations
 from tests.process import machines as sites

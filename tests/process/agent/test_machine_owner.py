@@ -16,11 +16,11 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.audit import events
+from hanse.common.session.session import Session
 from hanse.edge import access, machine_access, machines
 from hanse.edge.datasets import proposals
-from hanse.session.session import Session
 from hanse.ui import owner_views
 from tests.process import federations
 from tests.process import machines as sites

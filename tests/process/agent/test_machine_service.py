@@ -12,7 +12,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from hanse.edge.membership import edge_manifests
+from hanse.installation import edge_manifests
 from tests.cluster import manual
 from tests.fakes import guests, release_files
 from tests.process import hubs, running, wheels
@@ -195,7 +195,7 @@ def test_limits_under_cgroup_v2(place: Path) -> None:
 
 
 UNDER_APPARMOR = """
-/opt/hanse/*/bin/python -c 'from hanse.machine import apparmor; apparmor.install()'
+/opt/hanse/*/bin/python -c 'from hanse.edge.machine import apparmor; apparmor.install()'
 systemctl stop hanse-agent
 rm -f /var/lib/hanse/situation.json
 systemctl start hanse-agent

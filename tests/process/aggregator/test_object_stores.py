@@ -14,8 +14,8 @@ from typing import ClassVar
 
 import pytest
 
-from federation.models import model_store
-from hanse.lab.bare import pki
+from coordinator.models import model_store
+from hanse.simulation.lab.bare import pki
 from tests.conformance import hanse_host
 from tests.fakes import s3, webhdfs
 from tests.process import federations

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.models.training_view import Training
+from coordinator.models.training_view import Training
 from hanse.results import live_status
 from tests.process import deaths, federations, running
 

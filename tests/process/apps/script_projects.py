@@ -7,9 +7,9 @@ from typing import Any
 
 import numpy as np
 
-from hanse.partitions import schemes
-from hanse.scaffolding import projects
-from hanse.session.reporter import Reporter
+from hanse.apps.partitions import schemes
+from hanse.common.session.reporter import Reporter
+from hanse.projects.scaffolding import projects
 
 SERVER = """
 import json

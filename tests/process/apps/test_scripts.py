@@ -11,7 +11,7 @@ import pytest
 import yaml
 from safetensors.numpy import load_file
 
-from federation.api import ending_words
+from federation.api.statuses import ending_words
 from tests.process import federations, masked
 from tests.process import machines as sites
 from tests.process.apps.script_projects import (

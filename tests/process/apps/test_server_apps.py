@@ -12,7 +12,7 @@ import pytest
 from safetensors import numpy as safetensors
 
 from federation.apps import written_files
-from hanse.display import view
+from hanse.common.display import view
 from hanse.results import outcomes
 from hanse.simulation import local_run
 from hanse.simulation.local import engine, scenario

@@ -5,12 +5,12 @@ import signal
 
 import pytest
 
-from federation.models.training_view import Training
+from coordinator.models.training_view import Training
 from federation.system import forkserver
-from hanse.partitions import recipes
+from hanse.apps.partitions import recipes
+from hanse.common.session.reporter import Reporter
+from hanse.projects.scaffolding import example_images
 from hanse.results import live_status
-from hanse.scaffolding import example_images
-from hanse.session.reporter import Reporter
 from tests.fakes import terminal
 from tests.process.apps.own_data_app import APP, create_project
 

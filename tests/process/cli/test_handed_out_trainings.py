@@ -16,8 +16,8 @@ import yaml
 from safetensors.numpy import load_file
 
 import hanse
-from federation.api import release
-from hanse.installed import bundled
+from federation.api.owner_rules import release
+from hanse.common.installed import bundled
 from tests.fakes import handouts, studies
 from tests.process.cli.handout_steps import simulate, type_command
 

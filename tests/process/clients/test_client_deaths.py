@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from edge_agent.client import numbered_files
+from edge_agent.client.state import numbered_files
 from tests.process import deaths, running
 from tests.process.counting import ROUNDS, UNDISTURBED, VICTIM, calls, ended_as, scenario
 

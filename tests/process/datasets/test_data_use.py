@@ -10,8 +10,8 @@ from typer import testing
 
 import hanse
 from hanse.cli.root import app
-from hanse.reports import writing
-from hanse.session.session import Session
+from hanse.common.session.session import Session
+from hanse.projects.reports import writing
 from tests.process import running
 
 pytestmark = pytest.mark.process

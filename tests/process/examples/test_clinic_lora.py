@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.apps import locking
+from hanse.apps.packages import locking
 from hanse.results import model_cards
 from tests.process import running
 

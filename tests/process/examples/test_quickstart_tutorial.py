@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.apps import public_data
+from hanse.apps.checks import public_data
 from tests.fakes import handouts, terminal, tutorials
 from tests.process.apps import own_data_app
 

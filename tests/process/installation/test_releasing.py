@@ -18,9 +18,9 @@ import pytest
 
 from federation.apps import contents
 from federation.system.version import VERSION
-from hanse.distribution import images, source
-from hanse.distribution.images import archive
-from hanse.lab import programs
+from hanse.installation.distribution import images, source
+from hanse.installation.distribution.images import archive
+from hanse.simulation.lab import programs
 from tests.cluster import labs
 from tests.fakes import controlplane, fast_yaml, helm
 from tools import conda, releasing

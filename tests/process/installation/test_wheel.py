@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from federation.system import forkserver
-from hanse.apps import image_locks
-from hanse.distribution import source
-from hanse.installed import bundled
+from hanse.apps.packages import image_locks
+from hanse.common.installed import bundled
+from hanse.installation.distribution import source
 from tests.process import wheels
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -47,7 +47,10 @@ def test_it_has_every_file_that_an_image_needs(wheel: Path) -> None:
 
 
 def test_an_image_has_every_file_that_its_programs_may_read(wheel: Path) -> None:
-    for_labs = ("hanse/lab/binaries/", f"{bundled.INSTALLED_AT.as_posix()}/{bundled.REQUIREMENTS.name}/")
+    for_labs = (
+        "hanse/simulation/lab/binaries/",
+        f"{bundled.INSTALLED_AT.as_posix()}/{bundled.REQUIREMENTS.name}/",
+    )
     names = {name for name in zipfile.ZipFile(wheel).namelist() if not name.startswith(for_labs)}
     lacking = names - {path.as_posix() for path in source.files()}
     assert {name for name in lacking if ".dist-info/" not in name} == set()
@@ -69,7 +72,7 @@ def test_an_installation_has_the_sources_and_locks_of_the_images(
     environment: Path, variables: dict[str, str], tmp_path: Path
 ) -> None:
     script = (
-        "import pathlib; from hanse.distribution.images import with_docker; "
+        "import pathlib; from hanse.installation.distribution.images import with_docker; "
         "with_docker.write_context(pathlib.Path())"
     )
     subprocess.run([environment / "bin" / "python", "-c", script], cwd=tmp_path, env=variables, check=True)

@@ -49,7 +49,7 @@ def test_the_process_of_a_notebook_imports_neither_mlflow_nor_pyarrow(
     monkeypatch.chdir(tmp_path)
     finished_runs.write("a", {}, {"auc": 0.8})
     program = (
-        "import sys, edge_agent.parts.partitioning, hanse.partitions.table_parts, hanse.cli.root\n"
+        "import sys, edge_agent.parts.partitioning, hanse.apps.partitions.table_parts, hanse.cli.root\n"
         "hanse.cli.root.app(['track', 'a', '--to', sys.argv[1]], standalone_mode=False)\n"
         "assert not {'mlflow', 'pyarrow'} & set(sys.modules)"
     )

@@ -17,8 +17,8 @@ import tomli_w
 
 import hanse
 from federation.apps import environment
-from hanse.apps import environments, locking
-from hanse.session.session import Session
+from hanse.apps.packages import environments, locking
+from hanse.common.session.session import Session
 from tests.fakes import linear_model, package_index
 from tests.process import conftest, federations, running
 

@@ -15,7 +15,7 @@ import pytest
 
 from coordinator.operator.model_services.planning import evaluations
 from federation.api import meta, service
-from hanse.handout import handouts
+from hanse.projects.handout import handouts
 from tests.fakes import careless_apps, resources, terminal, waiting
 from tests.fakes.careless_apps import MARKER, MISTAKES, Mistake
 from tests.process import federations, hubs, running

@@ -8,7 +8,7 @@ import signal
 import pytest
 from safetensors.numpy import load_file
 
-from federation import gate_key
+from edge_agent.gate import gate_key
 from federation.apps import bundle
 from federation.trust import directory
 from tests.fakes import ca_changes, private_data, trainers

@@ -11,10 +11,10 @@ import yaml
 from rich.console import Console
 
 import hanse
-from hanse.installed import bundled
-from hanse.reports import model_matrix, report_sentence
+from hanse.common.installed import bundled
+from hanse.common.session.session import Session
+from hanse.projects.reports import model_matrix, report_sentence
 from hanse.results import outcomes, records
-from hanse.session.session import Session
 from hanse.simulation import budget_plans, summary
 from hanse.simulation.local import checkpoints
 from hanse.ui import trainings

@@ -16,7 +16,7 @@ import numpy as np
 import pytest
 
 import hanse
-from hanse.scaffolding import trainer_columns
+from hanse.projects.scaffolding import trainer_columns
 from tests.fakes import digits
 from tests.process import running
 from tests.process.templates import predictor_calls

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from federation.models import model_store
+from coordinator.models import model_store
 from hanse.results import live_status
 from tests.process import running
 from tests.process.restarts import draws

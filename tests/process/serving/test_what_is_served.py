@@ -13,8 +13,8 @@ import numpy as np
 import pytest
 
 import hanse
-from hanse.reports import writing
-from hanse.session.session import Session
+from hanse.common.session.session import Session
+from hanse.projects.reports import writing
 from tests.process import conftest, federations, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]

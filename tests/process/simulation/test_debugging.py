@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from federation.models.training_view import Training
+from coordinator.models.training_view import Training
 from hanse.results import live_status
 from tests.cluster.federation import editing
 from tests.fakes import waiting

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.lab.bare import system
+from hanse.simulation.lab.bare import system
 from tests.process import federations, patient, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.distribution import source
-from hanse.lab.bare import system
+from hanse.installation.distribution import source
+from hanse.simulation.lab.bare import system
 from tests.fakes import guests
 from tests.process.agent import service_guests
 
@@ -17,8 +17,8 @@ place = service_guests.place
 
 SET_UP = """
 import pathlib, sys
-from hanse.lab import interface
-from hanse.lab.bare import layout, system
+from hanse.simulation.lab import interface
+from hanse.simulation.lab.bare import layout, system
 
 (hub,) = layout.Layout(interface.LabSpec("trial", (), "1.34"), pathlib.Path("/srv/lab")).clusters
 try:

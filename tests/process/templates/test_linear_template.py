@@ -15,8 +15,8 @@ import pytest
 from safetensors.numpy import load_file
 
 import hanse
-from hanse.reports import writing
-from hanse.session.session import Session
+from hanse.common.session.session import Session
+from hanse.projects.reports import writing
 from tests.fakes import earlier_releases, linear_model, mlflow, studies
 from tests.process import running
 

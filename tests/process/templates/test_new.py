@@ -14,7 +14,7 @@ from typer import testing
 
 from edge_agent.agent.datasets import offers
 from hanse.cli import root
-from hanse.scaffolding.projects import STARTER
+from hanse.projects.scaffolding.projects import STARTER
 from hanse.simulation.local import preflight, scenario
 from tests.process import federations, running
 

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 import hanse
-from hanse.scaffolding import text_template
+from hanse.projects.scaffolding import text_template
 from tests.fakes import handouts
 from tests.process import running
 from tests.process.cli.handout_steps import simulate, type_command

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from edge_agent.parts import division_files, partitioning
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 
 PARTS = 5
 

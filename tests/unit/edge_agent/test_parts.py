@@ -12,7 +12,7 @@ import pytest
 from arro3 import core, io
 
 from edge_agent.parts import division_files, partitioning, persons
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from tests.fakes import saved_tables
 from tests.unit.edge_agent.divided_programs import PARTS, divided
 

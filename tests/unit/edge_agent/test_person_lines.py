@@ -7,7 +7,7 @@ import pytest
 
 from edge_agent.agent.datasets import offers
 from edge_agent.parts import division_files, partitioning, person_lines, persons
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from tests.fakes import trainers
 
 PANDAS_FILE = Path(__file__).parents[2] / "golden" / "pandas-patients.parquet"

@@ -16,7 +16,8 @@ import sys
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from federation.audit import events, files, verification, writer
+from edge_agent.audit import verification, writer
+from federation.audit import events, files
 from tests.fakes import system_calls
 
 SENT = events.Event(
@@ -206,7 +207,8 @@ def test_a_write_without_room_fails_and_leaves_the_log_whole(tmp_path):
     before = lines_of(tmp_path)
     program = f"""
 import pathlib, resource
-from federation.audit import events, writer
+from federation.audit import events
+from edge_agent.audit import writer
 resource.setrlimit(resource.RLIMIT_FSIZE, ({len(before[0]) + 50},) * 2)
 writer.AuditLog(pathlib.Path({str(tmp_path)!r}), "zurich").append(events.Event(events.Kind.SENT))
 """

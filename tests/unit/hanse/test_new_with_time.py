@@ -8,10 +8,10 @@ import pytest
 import yaml
 
 import hanse
-from hanse.installed import bundled
-from hanse.partitions import recipes, schemes
-from hanse.scaffolding import projects
-from hanse.session.reporter import Reporter
+from hanse.apps.partitions import recipes, schemes
+from hanse.common.installed import bundled
+from hanse.common.session.reporter import Reporter
+from hanse.projects.scaffolding import projects
 from hanse.simulation.local import private, scenario
 
 STAMPS = [f"20260310T{row // 60:02}{row % 60:02}00Z" for row in range(120)]

@@ -7,7 +7,7 @@ import pathlib
 import subprocess
 from typing import Any
 
-from hanse.installed import bundled
+from hanse.common.installed import bundled
 from tests.fakes import fast_yaml
 from tools import debian
 

@@ -16,7 +16,7 @@ from coordinator.operator.enrollment import certificate_authority
 from coordinator.operator.sni_router import envoy
 from federation.api import resources, training
 from federation.system import version
-from hanse.api_server import kube_api
+from hanse.common.api_server import kube_api
 from tests.fakes import fast_yaml, permissions
 from tests.unit.manifests.pod_templates import FILES, ROOT, objects, pod_specs
 

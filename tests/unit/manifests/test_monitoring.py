@@ -11,7 +11,7 @@ import yaml
 
 from edge_agent.agent.owner import owner_metrics
 from federation.telemetry import metrics
-from hanse.installed import bundled
+from hanse.common.installed import bundled
 from tests.fakes import fast_yaml
 from tests.unit.manifests.monitoring_files import panel_expressions, promtool, rule_groups
 

@@ -13,7 +13,7 @@ import pytest
 from edge_agent.agent.datasets import buckets
 from federation.runtime import pods
 from hanse.edge.datasets import uploads
-from hanse.hub import downloads
+from hanse.hub.storage import downloads
 from tests.fakes import client_pods
 from tests.unit.edge_agent.agent.datasets import bucket_fetches as datasets
 from tests.unit.manifests import pod_templates

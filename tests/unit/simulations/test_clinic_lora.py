@@ -7,7 +7,7 @@ import csv
 from pathlib import Path
 
 from federation.apps import config
-from hanse.scaffolding import templates
+from hanse.projects.scaffolding import templates
 from hanse.simulation.local import scenario
 
 CLINIC = Path(__file__).resolve().parents[3] / "simulations" / "clinic-lora"

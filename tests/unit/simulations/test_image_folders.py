@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 from typer import testing
 
+from hanse.apps.partitions import image_parts
 from hanse.cli import root
-from hanse.installed import bundled
-from hanse.partitions import image_parts
+from hanse.common.installed import bundled
 
 folders = runpy.run_path(str(bundled.SIMULATIONS / "templates/images/app/images/folders.py"))
 

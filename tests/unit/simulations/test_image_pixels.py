@@ -14,7 +14,7 @@ import pydicom
 import pytest
 from PIL import Image
 
-from hanse.installed import bundled
+from hanse.common.installed import bundled
 
 MODULES = bundled.SIMULATIONS / "templates/images/app/images"
 pixels, folders = (runpy.run_path(str(MODULES / name)) for name in ("pixels.py", "folders.py"))

@@ -12,7 +12,7 @@ import pytest
 
 from federation.apps import config
 from federation.apps.errors import NoResult
-from hanse.scaffolding import templates
+from hanse.projects.scaffolding import templates
 
 pytestmark = pytest.mark.torch
 tokenizers, transformers = map(pytest.importorskip, ("tokenizers", "transformers"))

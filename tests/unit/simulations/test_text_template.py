@@ -16,9 +16,9 @@ from typer import testing
 from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.settings import Settings
 from federation.apps import bundle, config, owner_settings
-from hanse.apps import needs
+from hanse.apps.packages import needs
 from hanse.cli import root
-from hanse.scaffolding import templates
+from hanse.projects.scaffolding import templates
 from hanse.simulation.local import scenario
 
 APP = templates.Template.TEXT.directories[0] / "app"

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
-from federation.api import reasons
+from federation.api.statuses import reasons
 
 State = reasons.ServingState
 Verdict = reasons.Verdict

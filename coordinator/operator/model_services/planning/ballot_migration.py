@@ -11,7 +11,8 @@ from typing import Any
 
 from coordinator.operator.model_services.planning import edge_reports, served_models
 from coordinator.operator.model_services.planning.ballots import Ballot, Mark, Seat
-from federation.api import reasons, service
+from federation.api import service
+from federation.api.statuses import reasons
 
 Verdict = reasons.Verdict
 

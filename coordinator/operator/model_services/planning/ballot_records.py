@@ -10,7 +10,8 @@ from typing import Annotated, NamedTuple
 import pydantic
 
 from coordinator.operator.model_services.planning.ballots import Ballot, Mark, Seat
-from federation.api import kept_models, meta, service
+from federation.api import meta, service
+from federation.api.statuses import kept_models
 
 _Name = Annotated[str, pydantic.Field(pattern=f"^{kept_models.MODEL_PATTERN}$")]
 

@@ -8,7 +8,8 @@ from typing import Any
 
 from coordinator.operator.model_services.planning import ballots
 from coordinator.operator.model_services.planning.ballots import Ballot, Seat
-from federation.api import meta, reasons, sentences
+from federation.api import meta, sentences
+from federation.api.statuses import reasons
 
 Verdict = reasons.Verdict
 

@@ -13,8 +13,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from coordinator.operator.planning import snapshot
-from federation.api import kept_models, meta, queues, service
+from federation.api import meta, service
 from federation.api import training as training_api
+from federation.api.fields import queues
+from federation.api.statuses import kept_models
 
 _STRATEGY_PARAMETERS = ("arrayrecord-key", "configrecord-key", "weighted-by-key")
 _NO_WEIGHTS = {"initial-arrays": "flwr.app:ArrayRecord", f"evaluate-config.{kept_models.USE_STORED}": True}

@@ -7,19 +7,12 @@ import decimal
 from collections.abc import Mapping
 from typing import Any
 
+from coordinator.models import training_status
+from coordinator.models.training_view import Training
 from coordinator.operator.planning import prerequisites, runs
-from federation.api import (
-    conditions,
-    metric_directions,
-    queues,
-    reasons,
-    sentences,
-    server_pods,
-    service,
-    training,
-)
-from federation.models import training_status
-from federation.models.training_view import Training
+from federation.api import sentences, service, training
+from federation.api.fields import metric_directions, queues
+from federation.api.statuses import conditions, reasons, server_pods
 
 Reason = reasons.ModelServiceReason
 Progress = conditions.Progress

@@ -14,7 +14,7 @@ import pydantic
 
 from coordinator.operator.model_services.planning import served_models
 from federation.api import meta, service, training
-from federation.wire import served_models as wire
+from federation.wire.messages import served_models as wire
 
 
 class Record(pydantic.BaseModel, frozen=True):

@@ -12,7 +12,8 @@ from coordinator.aggregator import client_ledger, state_losses
 from coordinator.aggregator.journal import database, entries, message_ids, replay, schema
 from coordinator.aggregator.rounds import events
 from federation.wire import hanse_pb2 as pb
-from federation.wire import outbox, state_marks
+from federation.wire.messages import state_marks
+from federation.wire.streams import outbox
 from tests.unit.coordinator.aggregator.journal.journal_snapshots import snapshot
 
 NODE = 0x1F

@@ -15,9 +15,9 @@ from coordinator.aggregator.journal import entries
 from coordinator.aggregator.resume import call_history
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import grid
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.flower import host, messages
-from federation.wire import codec
+from federation.wire.encoding import codec
 from tests.fakes import exchange as fakes
 from tests.fakes import waiting
 

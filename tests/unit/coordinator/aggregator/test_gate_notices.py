@@ -3,7 +3,7 @@
 import pathlib
 
 from coordinator.aggregator.recording import rounds_file
-from federation.api import release, release_words
+from federation.api.owner_rules import release, release_words
 from federation.models import round_history
 
 

@@ -12,7 +12,8 @@ from coordinator.aggregator.driver import app_handle
 from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.rounds import events, instructions
 from coordinator.aggregator.serverapp import observer
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from tests.fakes import exchange as fakes
 
 process = fakes.process

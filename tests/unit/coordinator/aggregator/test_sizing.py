@@ -19,8 +19,8 @@ from coordinator.aggregator.sizing import checks, monitor
 from federation.api import training
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
-from federation.wire import npy
 from federation.wire.bandwidth import rates
+from federation.wire.encoding import npy
 
 MB, GB, GIB = 10**6, 10**9, 2**30
 DEFAULTS = checks.Limits(message=4 * GIB, update=2 * GIB, work_directory=32 * GIB)

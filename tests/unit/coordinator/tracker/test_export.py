@@ -12,9 +12,9 @@ import pytest
 import safetensors.numpy
 import yaml
 
+from coordinator.models.runs import Record
 from coordinator.tracker import export, mlflow_client, mlflow_records, mlflow_requests
 from federation.models import round_history
-from federation.models.runs import Record
 from tests.fakes import mlflow
 
 STARTED = 1_766_000_000.0

@@ -5,8 +5,8 @@ import dataclasses
 from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.agent.lifecycle import State
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.wire import assignments
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 
 UID = "u1"
 DIGEST = "sha256:" + "9f" * 32

@@ -15,7 +15,8 @@ import pytest
 from edge_agent.agent import credentials, events, hub_access
 from edge_agent.agent.clients import client_workloads
 from federation.trust import identity as identities
-from federation.wire import assignments, hanse_pb2
+from federation.wire import hanse_pb2
+from federation.wire.messages import assignments
 from tests.fakes import certificates as fakes
 from tests.fakes import renewals
 

@@ -12,9 +12,9 @@ from hypothesis import strategies as st
 from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.gate.observations import Activity, Obstacle
 from edge_agent.policy import decision as policy
-from federation.api.reasons import ClusterReason
-from federation.api.release import Release
-from federation.wire.assignment_states import AssignmentState
+from federation.api.owner_rules.release import Release
+from federation.api.statuses.reasons import ClusterReason
+from federation.wire.messages.assignment_states import AssignmentState
 from tests.unit.edge_agent.agent import lifecycle_events as plain
 from tests.unit.edge_agent.agent.lifecycle_events import FETCHED, ISSUED, LATER, NO, UID, decided, wanted
 

@@ -8,9 +8,9 @@ import pytest
 from edge_agent.agent.clients import app_downloads, client_workloads, state_directories
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import revisions
-from federation import gate_key
+from edge_agent.gate import gate_key
 from federation.apps import bundle
-from hanse.installed import bundled
+from hanse.common.installed import bundled
 from tests.fakes import client_pods
 
 pytestmark = pytest.mark.parametrize("leaves_zeros", [False, True], ids=["empty", "zeros"])

@@ -7,8 +7,8 @@ import pytest
 from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
-from federation.api import reasons
-from federation.wire import assignments
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 
 RUNNING = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}", aggregator_address="a:1")
 FAILED = dataclasses.replace(RUNNING, aggregator_address="", on_hold=True, failed=True)

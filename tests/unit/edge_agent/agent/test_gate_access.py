@@ -14,12 +14,12 @@ from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.gate.filtering import approval_counts
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
-from federation.api.cluster_reasons import ClusterReason
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
+from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.policy import aggregators, members
 from federation.runtime import interface
 from federation.trust import directory
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import power, system_calls
 
 DIGEST = f"sha256:{'5c' * 32}"

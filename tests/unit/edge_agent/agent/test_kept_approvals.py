@@ -13,8 +13,9 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.gate import routes
 from edge_agent.policy import decision
-from federation.api import approvals, validation
-from federation.wire import assignments
+from federation.api.owner_rules import approvals
+from federation.api.schemas import validation
+from federation.wire.messages import assignments
 from tests.fakes import owned_edge, resources
 
 RULE = {"name": "research"}

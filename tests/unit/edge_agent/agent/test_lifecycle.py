@@ -9,9 +9,9 @@ from hypothesis import strategies as st
 from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.agent.lifecycle import State, Trigger
 from edge_agent.policy import decision as policy
-from federation.api import reasons
-from federation.api.release import Release
-from federation.wire.assignment_states import AssignmentState
+from federation.api.owner_rules.release import Release
+from federation.api.statuses import reasons
+from federation.wire.messages.assignment_states import AssignmentState
 from tests.unit.edge_agent.agent.lifecycle_events import (
     ADDRESSED,
     DIGEST,

@@ -5,8 +5,9 @@ import dataclasses
 import pytest
 
 from edge_agent.agent import events, instructions
-from federation.api import queues, reasons
-from federation.api.release import Release
+from federation.api.fields import queues
+from federation.api.owner_rules.release import Release
+from federation.api.statuses import reasons
 from tests.unit.edge_agent.agent.lifecycle_events import (
     ADDRESSED,
     UID,

@@ -8,8 +8,8 @@ from edge_agent.agent import events, lifecycle
 from edge_agent.agent.lifecycle import State
 from edge_agent.gate import activity
 from edge_agent.policy import decision as policy
-from federation.api.reasons import ClusterReason
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
+from federation.api.statuses.reasons import ClusterReason
 from federation.wire import hanse_pb2 as pb
 from tests.unit.edge_agent.agent.lifecycle_events import ADDRESSED, FETCHED, ISSUED, UID, YES, died, wanted
 

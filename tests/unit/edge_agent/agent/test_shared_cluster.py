@@ -17,8 +17,8 @@ from hypothesis import strategies as st
 from edge_agent.agent import events, instructions, lifecycle
 from edge_agent.gate import activity
 from edge_agent.policy import decision as policy
-from federation.api.reasons import ClusterReason
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
+from federation.api.statuses.reasons import ClusterReason
 from federation.wire import hanse_pb2 as pb
 from tests.fakes import system_calls
 from tests.unit.edge_agent.agent import lifecycle_events

@@ -9,10 +9,12 @@ from pathlib import Path
 import pytest
 from flwr.app import ConfigRecord, Context, Message, RecordDict
 
-from edge_agent.client import message_handler, saved_state, worker
+from edge_agent.client import message_handler, worker
+from edge_agent.client.state import saved_state
 from federation.flower import host
 from federation.flower import messages as flower_messages
-from federation.wire import codec, outbox
+from federation.wire.encoding import codec
+from federation.wire.streams import outbox
 from tests.fakes import exchange as fakes
 from tests.fakes.saved_states import KEY
 

@@ -14,10 +14,10 @@ from edge_agent.agent.clients import client_workloads
 from edge_agent.client import app, loading, network, network_check
 from edge_agent.client import config as client_config
 from edge_agent.policy import decision
-from federation.api import release
+from federation.api.owner_rules import release
 from federation.apps import bundle, errors
 from federation.runtime import interface, pod_states, pods
-from federation.wire import addresses
+from federation.wire.network import addresses
 from tests.fakes import client_pods
 
 

@@ -19,7 +19,7 @@ import pytest
 from edge_agent.client import config, loading
 from federation.apps import bundle
 from federation.flower import randomness, secret_seeds, seed_probes
-from hanse.apps import script_checks
+from hanse.apps.checks import script_checks
 from tests.process import federations
 
 

@@ -14,7 +14,7 @@ from edge_agent.gate.privacy import step
 from edge_agent.policy import decision, private_data
 from edge_agent.policy.privacy import budget
 from federation.api import dataset
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import filtered_edge
 
 

@@ -5,8 +5,9 @@ import errno
 import pytest
 
 from edge_agent.gate import activity, stream_progress
-from federation.wire import codec, frames, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import outbox
 from tests.fakes import system_calls
 
 

@@ -28,15 +28,15 @@ import pytest
 from hypothesis import stateful
 from hypothesis import strategies as st
 
-from edge_agent.gate import routes
+from edge_agent.gate import gate_key, routes
 from edge_agent.gate.privacy import mechanism
 from edge_agent.policy.privacy import budget, integer_grid
-from federation import gate_key
 from federation.audit import events
 from federation.masks import messages, ring, rules, unmasking
 from federation.policy import members
-from federation.wire import codec, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
+from federation.wire.streams import outbox
 from tests.fakes import filtered_edge, gates_in_memory, trainers
 
 GATES = (0, 1, 2)

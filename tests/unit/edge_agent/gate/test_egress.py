@@ -13,7 +13,7 @@ from edge_agent.agent.gate_control import gate_access
 from edge_agent.gate import egress, holds
 from edge_agent.policy import combining, decision
 from federation.api import policy
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 DAY, NEXT_DAY = dt.date(2031, 3, 4), dt.date(2031, 3, 5)
 LIMIT = 100_000

@@ -14,10 +14,11 @@ from flwr.compat.common import recorddict_compat as compat
 from edge_agent.agent.serving import concealment
 from edge_agent.gate.filtering import drafts, inbox, message_files, reading, spool, waiting
 from edge_agent.gate.filters import chain, replies
-from federation.api import release_words
-from federation.api.release import Release
+from federation.api.owner_rules import release_words
+from federation.api.owner_rules.release import Release
 from federation.flower import messages
-from federation.wire import codec, transfers
+from federation.wire.encoding import codec
+from federation.wire.streams import transfers
 from tests.fakes.filtered_edge import content_of, message, records, reply
 
 SEEDS = range(20)

@@ -6,7 +6,7 @@ import types
 import pytest
 
 from edge_agent.gate import config, hold_watch, holds
-from federation.api.cluster_reasons import ClusterReason
+from federation.api.statuses.cluster_reasons import ClusterReason
 from tests.fakes import disks
 
 NO_NETWORK = holds.Hold(ClusterReason.NETWORK_NOT_READY, "no name server")

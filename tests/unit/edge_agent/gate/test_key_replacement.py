@@ -9,10 +9,10 @@ import pathlib
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
-from edge_agent.gate import config, key_replacement, routes
-from federation import gate_key
-from federation.api import release
-from federation.audit import events, files, handovers, writer
+from edge_agent.audit import handovers, writer
+from edge_agent.gate import config, gate_key, key_replacement, routes
+from federation.api.owner_rules import release
+from federation.audit import events, files
 from federation.policy import members
 from tests.fakes import system_calls, terminal
 

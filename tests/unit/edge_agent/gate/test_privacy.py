@@ -20,9 +20,9 @@ from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import mechanism, notes, turns
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import accountant, budget, integer_grid
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.masks import messages, rules
-from federation.wire import codec
+from federation.wire.encoding import codec
 from tests.fakes import filtered_edge
 from tests.unit.edge_agent.gate.private_edges import PrivateEdge, protection, values
 

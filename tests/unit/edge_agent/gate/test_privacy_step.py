@@ -17,7 +17,7 @@ from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
 from edge_agent.gate.privacy import budget_file, mechanism, step, trainer, turns
 from edge_agent.policy.privacy import budget, integer_grid
-from federation.api.release import MetricRounds, Release
+from federation.api.owner_rules.release import MetricRounds, Release
 from federation.masks import messages, rules
 from federation.policy.members import Masks
 from tests.fakes import filtered_edge, system_calls

@@ -14,7 +14,7 @@ from edge_agent.gate.privacy import budget_file, mechanism, step
 from edge_agent.policy.privacy import accountant, integer_grid
 from federation.flower import messages as flower_messages
 from federation.masks import messages, rules
-from hanse.scaffolding import private_template
+from hanse.projects.scaffolding import private_template
 from tests.fakes import filtered_edge, trainers
 
 CLIPPING = runpy.run_path(str(private_template.SOURCE / "app/trainer/clipping.py"))

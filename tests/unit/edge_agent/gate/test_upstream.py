@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from edge_agent.gate import upstream
-from federation.wire import cloud_metadata
+from federation.wire.network import cloud_metadata
 
 HUB, CLOSED = "192.0.2.7", ("192.0.2.1:443",)
 

@@ -6,8 +6,8 @@ import datetime as dt
 import pytest
 
 from edge_agent.policy import combining, decision, reviews, summaries
-from federation.api import approvals
 from federation.api import policy as api
+from federation.api.owner_rules import approvals
 
 NOW = dt.datetime(2026, 3, 4, 12, tzinfo=dt.UTC)
 REQUEST = decision.Request(

@@ -7,8 +7,9 @@ from typing import Any
 import pytest
 
 from edge_agent.policy import behaviour, combining, decision, reviews, rules
-from federation.api import approvals, gate_terms
-from federation.wire import assignment_fields, assignments, served_models
+from federation.api import gate_terms
+from federation.api.owner_rules import approvals
+from federation.wire.messages import assignment_fields, assignments, served_models
 from tests.fakes import trainers
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", trainers.DIGEST, rounds=5)

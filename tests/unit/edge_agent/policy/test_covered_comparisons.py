@@ -9,10 +9,10 @@ import pytest
 import yaml
 
 from edge_agent.policy import combining, decision, reviews
-from federation.api import approvals, comparisons
 from federation.api import policy as api
+from federation.api.owner_rules import approvals, comparisons
+from hanse.common.session.errors import Refused
 from hanse.edge.datasets import proposals
-from hanse.session.errors import Refused
 
 NOW = dt.datetime(2026, 3, 4, 12, tzinfo=dt.UTC)
 OTHER_APP = f"sha256:{'0' * 64}"

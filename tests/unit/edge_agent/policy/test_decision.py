@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from edge_agent.policy import combining, rules
 from edge_agent.policy import decision as policy
 from federation.api import policy as api
-from federation.api import reasons
+from federation.api.statuses import reasons
 from tests.unit.edge_agent.policy.policy_requests import DIGEST, NOW, REQUEST, decide, make_policy
 
 Reason = reasons.ClusterReason

@@ -9,7 +9,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from edge_agent.policy import combining, decision
-from federation.api import app_packages, errors, policy, validation
+from federation.api import errors, policy
+from federation.api.owner_rules import app_packages
+from federation.api.schemas import validation
 
 DIGEST = "sha256:" + "9f" * 32
 PLAIN = decision.Request("hub", "north", "lab", "study", "heart", DIGEST, "client:1", "client:1")

@@ -10,11 +10,12 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from edge_agent.policy import combining, decision, rules
 from edge_agent.policy.verdicts import find_rejection_of_code
-from federation.api import app_packages, approvals, gate_terms
+from federation.api import gate_terms
 from federation.api import policy as api
+from federation.api.owner_rules import app_packages, approvals
 from federation.apps import signatures
 from federation.policy import aggregators
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)  # a Tuesday
 DIGEST, OTHER_DIGEST = (f"sha256:{digits * 32}" for digits in ("9f", "00"))

@@ -2,7 +2,8 @@
 
 from edge_agent.policy import summaries
 from federation.api import policy
-from federation.wire import hanse_pb2, limits, offered
+from federation.wire import hanse_pb2, limits
+from federation.wire.messages import offered
 from tests.fakes import resources
 
 

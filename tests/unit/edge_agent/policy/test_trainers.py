@@ -9,7 +9,7 @@ from edge_agent.agent.sample_and_aggregate import admission, pinning
 from edge_agent.gate import routes
 from edge_agent.policy import combining, decision, private_data, reviews, summaries
 from federation.api import errors
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from hanse.edge.reviews import rule_words
 from tests.fakes.trainers import DIGEST, NOW, PERSONS, REQUEST, RULE, decided, policy_of, protection
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from hanse.distribution import cache
-from hanse.lab import gobuild
+from hanse.installation.distribution import cache
+from hanse.simulation.lab import gobuild
 from tests.fakes import resource_states
 
 SOURCES = pathlib.Path(__file__).parents[4] / "tools" / "kstatus"

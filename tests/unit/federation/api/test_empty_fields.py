@@ -17,7 +17,8 @@ import pytest
 
 from edge_agent.agent.owner import owner_objects
 from edge_agent.policy import combining, decision
-from federation.api import checking, errors, meta, resources, schema, validation
+from federation.api import errors, meta, resources
+from federation.api.schemas import checking, schema, validation
 
 NOW = dt.datetime(2026, 3, 3, 12, tzinfo=dt.UTC)
 DIGEST = "sha256:" + "9f" * 32

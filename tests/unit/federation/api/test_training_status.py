@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from federation.api import reasons, training
+from federation.api import training
+from federation.api.statuses import reasons
 from tests.fakes import foreign_statuses
 
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.api import failures
+from federation.api.statuses import failures
 from federation.apps import tracebacks
 
 

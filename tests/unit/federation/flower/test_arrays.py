@@ -24,7 +24,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from federation.flower import arrays, messages
-from federation.wire import digests
+from federation.wire.encoding import digests
 
 
 @pytest.fixture

@@ -12,8 +12,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from federation.flower import messages
-from federation.wire import codec, digests, limits
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec, digests
 
 
 def metadata(**fields: Any) -> Metadata:

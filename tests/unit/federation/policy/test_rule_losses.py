@@ -4,7 +4,7 @@ import dataclasses
 
 import pytest
 
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.policy import members, rule_losses
 
 NEEDS = rule_losses.Needs(kept_metric="dice", round_seconds=600, rounds=20)

@@ -9,8 +9,8 @@ import yaml
 
 from federation.kube import client, errors
 from federation.runtime import interface, jobs, pod_defaults, pod_environments
-from hanse import pods
-from hanse.hub import downloads
+from hanse.common import pods
+from hanse.hub.storage import downloads
 from tests.fakes import api_server
 
 ROOT = pathlib.Path(__file__).parents[4]
@@ -25,16 +25,16 @@ BUILDERS = {
         "edge_agent/agent/gate_control/gate_claim_trial.py",
         "pod_defaults.apply_to",
     ),
-    "hanse/doctor/probes.py": ("hanse/doctor/probes.py", "pods.temporary("),
+    "hanse/upkeep/doctor/probes.py": ("hanse/upkeep/doctor/probes.py", "pods.temporary("),
     "hanse/edge/datasets/uploads.py": ("hanse/edge/datasets/uploads.py", "pods.temporary("),
-    "hanse/hub/downloads.py": ("hanse/hub/downloads.py", "pods.temporary("),
+    "hanse/hub/storage/downloads.py": ("hanse/hub/storage/downloads.py", "pods.temporary("),
     "federation/serving/model_sources.py": (None, "def around("),
     "federation/serving/server_objects.py": ("federation/serving/server_objects.py", "def around("),
     "coordinator/operator/model_services/service_objects.py": (None, "pod_defaults.apply_to_deployments("),
     "edge_agent/agent/serving/server_pods.py": (None, "pod_defaults.apply_to_deployments("),
     "coordinator/operator/model_services/inference_service.py": (None, "service_objects.build("),
     "coordinator/operator/model_services/store_readers.py": (None, "pod_defaults.apply_to_template("),
-    "hanse/edge/membership/applying.py": (None, "pod_environments.read_defaults("),
+    "hanse/installation/applying.py": (None, "pod_environments.read_defaults("),
     "hanse/edge/membership/checks.py": ("hanse/edge/membership/joining.py", "as_owner_has_it("),
 }
 """Each module that builds a pod, with the module (None: itself) and the call that applies the settings."""

@@ -6,7 +6,7 @@ import pathlib
 
 import pytest
 
-from federation.api import queues
+from federation.api.fields import queues
 from federation.runtime import interface, pods, queued_jobs
 
 POD = interface.Pod(queue_labels=queues.Queue(name="oncology", priority_class="urgent").labels)

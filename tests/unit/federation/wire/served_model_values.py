@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from federation.wire import served_models
+from federation.wire.messages import served_models
 
 MODEL = served_models.ServedModel(
     namespace="cardiology",

@@ -3,8 +3,10 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from federation.wire import codec, frames, limits, outbox
 from federation.wire import hanse_pb2 as pb
+from federation.wire import limits
+from federation.wire.encoding import codec, frames
+from federation.wire.streams import outbox
 
 
 def named(name: str) -> pb.ClientFrame:

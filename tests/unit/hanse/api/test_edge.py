@@ -8,8 +8,9 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ed25519
 
 import hanse
-from federation.audit import events, files, writer
-from hanse.installed import bundled
+from edge_agent.audit import writer
+from federation.audit import events, files
+from hanse.common.installed import bundled
 from tests.fakes import resources
 
 HOSPITALS = bundled.SIMULATIONS / "hospitals"

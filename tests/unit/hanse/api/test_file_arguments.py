@@ -7,8 +7,9 @@ from pathlib import Path
 import pytest
 
 import hanse
-from federation.audit import events, writer
-from hanse.reports import own_models
+from edge_agent.audit import writer
+from federation.audit import events
+from hanse.projects.reports import own_models
 from hanse.results import live_status
 from tests.fakes import finished_runs
 from tests.process import federations

@@ -11,7 +11,7 @@ from coordinator.operator.enrollment import authority
 from coordinator.operator.planning import runs
 from federation.api import training
 from federation.kube import client, errors
-from hanse.installed import bundled
+from hanse.common.installed import bundled
 from tests.fakes import controlplane, terminal
 from tests.loopback.agent import join_steps
 

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from federation.apps import config
-from hanse.partitions import schemes
-from hanse.scaffolding import projects
-from hanse.session.reporter import Reporter
+from hanse.apps.partitions import schemes
+from hanse.common.session.reporter import Reporter
+from hanse.projects.scaffolding import projects
 from hanse.simulation.local import scenario
 
 SERVER = "import flwr as fl\nfl.server.start_server()\n"

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from hanse.apps import (
+from hanse.apps.packages import (
     needs,
 )
-from hanse.session.reporter import Reporter
-from hanse.session.session import Session
+from hanse.common.session.reporter import Reporter
+from hanse.common.session.session import Session
 from tests.fakes import package_index
 
 IMAGES = needs.TargetEnvironment.of_images()

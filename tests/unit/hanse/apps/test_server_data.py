@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from federation.api import validation
+from federation.api.schemas import validation
 from federation.apps import errors
 from hanse.apps import packing, server_data
-from hanse.session.errors import SimulationError
-from hanse.session.session import Session
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.session import Session
 from hanse.simulation.local import preflight, scenario
 from tests.process import federations
 

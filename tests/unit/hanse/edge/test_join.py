@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from hanse import pods
+from hanse.common import pods
 from hanse.edge.membership import checks, join_progress
 
 

@@ -15,11 +15,12 @@ from federation.analytics import histograms, reading
 from federation.analytics.disclosure.limits import Limits, Withheld
 from federation.analytics.settings import Settings
 from federation.analytics.training import summaries
-from federation.api import dataset, validation
+from federation.api import dataset
 from federation.api.errors import ManifestError
-from hanse.analytics import column_advice
+from federation.api.schemas import validation
+from hanse.apps.analytics import column_advice
+from hanse.common.session.errors import Refused
 from hanse.edge.datasets import proposals
-from hanse.session.errors import Refused
 from tests.fakes import trainers
 
 RULE = {"name": "trial", "datasets": ["trial"], "approval": "Manual"}

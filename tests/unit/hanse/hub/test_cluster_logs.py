@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.hub import cluster_logs
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 from tests.fakes import pod_logs
 
 

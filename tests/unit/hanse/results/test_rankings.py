@@ -4,8 +4,8 @@ import itertools
 
 import pytest
 
-from federation.models.runs import Notes, Record
-from federation.models.training_view import Training
+from coordinator.models.runs import Notes, Record
+from coordinator.models.training_view import Training
 from hanse.api import calls
 from hanse.api.results import Run, Runs
 from hanse.results import rankings

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from federation.api.training import read_status
+from hanse.common.session.errors import SimulationError
 from hanse.results import outcomes
-from hanse.session.errors import SimulationError
 
 STATUS = {
     "phase": "Completed",

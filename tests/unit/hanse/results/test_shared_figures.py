@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from federation.models.round_history import REPORTED, Reply
-from federation.models.runs import Record
-from federation.models.training_view import Training
 from hanse.results import shared_figures
 
 

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
+from coordinator.models.training_view import Training
 from federation.models import round_history
 from federation.models.round_history import Phase, Reply, Round
-from federation.models.training_view import Training
 from hanse.cli.training import usage_table
 from hanse.results import usage
 

@@ -7,7 +7,7 @@ import pathlib
 
 import pytest
 
-from hanse.distribution.images import targets
+from hanse.installation.distribution.images import targets
 from hanse.simulation.clusters import objects
 from hanse.simulation.local import scenario
 

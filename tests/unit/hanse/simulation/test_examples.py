@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from hanse.installed import bundled
-from hanse.session.reporter import Reporter
-from hanse.session.session import Session
+from hanse.common.installed import bundled
+from hanse.common.session.reporter import Reporter
+from hanse.common.session.session import Session
 from hanse.simulation import examples
 from tests.process import federations
 

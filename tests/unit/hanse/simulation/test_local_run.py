@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from hanse.session.errors import Failed, Refused, SimulationFailed
-from hanse.session.session import Session
+from hanse.common.session.errors import Failed, Refused, SimulationFailed
+from hanse.common.session.session import Session
 from hanse.simulation import local_run
 from hanse.simulation.local import checkpoints, engine, scenario
 from tests.process import federations

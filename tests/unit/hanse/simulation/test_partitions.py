@@ -13,8 +13,8 @@ from typer import testing
 
 import hanse
 from federation.trust import identity
+from hanse.apps.partitions import schemes
 from hanse.cli.root import app
-from hanse.partitions import schemes
 from hanse.simulation.local import scenario
 from tests.fakes import saved_tables
 

@@ -7,9 +7,9 @@ import pytest
 import typer.testing
 
 from hanse.cli import root
-from hanse.installed import bundled
-from hanse.session.errors import SimulationError
-from hanse.session.reporter import Reporter
+from hanse.common.installed import bundled
+from hanse.common.session.errors import SimulationError
+from hanse.common.session.reporter import Reporter
 from hanse.simulation.local import repartition, scenario
 
 ROWS = [f"{number},{number % 4}" for number in range(400)]

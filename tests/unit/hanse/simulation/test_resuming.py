@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from hanse.common.session.errors import SimulationError
 from hanse.results import outcomes
-from hanse.session.errors import SimulationError
 from hanse.simulation import resuming
 from hanse.simulation.local import checkpoints, scenario
 from tests.fakes import unfinished_runs

@@ -6,7 +6,7 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hanse.session.errors import Refused
+from hanse.common.session.errors import Refused
 from hanse.simulation import sweep_settings
 
 

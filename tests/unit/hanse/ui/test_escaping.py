@@ -9,7 +9,7 @@ import aiohttp
 import pytest
 
 from hanse.api import tables
-from hanse.display import html_elements
+from hanse.common.display import html_elements
 from hanse.ui import owner_views, run_directories, server
 from tests.fakes import histories, system_calls
 

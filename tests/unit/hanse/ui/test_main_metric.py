@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from federation.models.runs import Record
-from federation.models.training_view import Training
+from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from hanse.ui import trainings
 
 ENTRIES = [

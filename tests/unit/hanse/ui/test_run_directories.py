@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.models.runs import Notes
+from coordinator.models.runs import Notes
 from hanse.results import outcomes, run_notes
 from hanse.ui import run_directories
 from tests.fakes import histories

@@ -9,15 +9,16 @@ from pathlib import Path
 import pytest
 
 from edge_agent.agent.owner import owner_files, owner_report
+from edge_agent.audit import writer
 from edge_agent.policy import combining, decision, reviews
 from federation.api import policy
 from federation.api.text import yaml_text
-from federation.audit import events, files, writer
+from federation.audit import events, files
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
 from hanse.edge import simulated_edges
 from hanse.edge.reviews import approvals, stops
 from hanse.results import edge_reports, outcomes
-from hanse.session.errors import Refused
-from hanse.session.session import Session
 from hanse.ui import owner_audit
 
 NAME = "cardiology/hospitals"

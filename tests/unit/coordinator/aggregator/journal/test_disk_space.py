@@ -12,7 +12,7 @@ import pytest
 
 from coordinator.aggregator.journal import database, disk_space, entries, errors, reader, schema
 from federation.system import durable
-from federation.wire import digests
+from federation.wire.encoding import digests
 from tests.fakes import disks
 from tests.fakes.journals import FACTS, again, with_array
 from tests.unit.coordinator.aggregator.journal.conftest import BASEL, ZURICH, nodes, pushed

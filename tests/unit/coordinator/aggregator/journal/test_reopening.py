@@ -8,7 +8,7 @@ import pytest
 
 from coordinator.aggregator.journal import database, entries, masked_attempts, reader, schema
 from coordinator.aggregator.rounds import events
-from federation.api import release
+from federation.api.owner_rules import release
 
 FACTS = {"training": "lab/ward", "uid": "uid-1", "app": "app"}
 ZURICH, BASEL, KIEL = 7, 8, 9

@@ -10,9 +10,9 @@ from coordinator.aggregator.exchange import bandwidth
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events, instructions
 from federation.api import training
-from federation.wire import frames
 from federation.wire import hanse_pb2 as pb
 from federation.wire.bandwidth import rates
+from federation.wire.encoding import frames
 from tests.fakes.round_machines import RULES, machine_of, only, push, reply
 
 DOWN, UP = training.Direction.DOWNLOAD, training.Direction.UPLOAD

@@ -12,7 +12,8 @@ from hypothesis import strategies as st
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import batches, events, instructions, transitions
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import ending_words, reasons, training
+from federation.api import training
+from federation.api.statuses import ending_words, reasons
 from tests.fakes.round_machines import OK, RULES, machine_of, only, push, reply
 
 BAD = events.Refused("NotFinite", "array a is nan")

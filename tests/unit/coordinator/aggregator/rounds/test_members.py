@@ -6,7 +6,7 @@ import pytest
 
 from coordinator.aggregator.rounds import events, instructions, round_rules
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import release
+from federation.api.owner_rules import release
 from tests.fakes import round_machines, specs
 from tests.fakes.round_machines import only, push, reply
 

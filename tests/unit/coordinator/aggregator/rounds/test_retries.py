@@ -9,7 +9,8 @@ import pytest
 
 from coordinator.aggregator.rounds import events, instructions, retries
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import release, training
+from federation.api import training
+from federation.api.owner_rules import release
 from tests.fakes.round_machines import RULES, machine_of, only, push, reply
 
 RETRYING = dataclasses.replace(RULES, maximum_retries=3)

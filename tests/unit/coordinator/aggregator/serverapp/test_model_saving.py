@@ -10,8 +10,8 @@ from flwr.app import ArrayRecord
 
 from coordinator.aggregator import config, final_report, progress_collector
 from coordinator.aggregator.serverapp import model_saving
+from coordinator.models import model_store
 from federation.api import training
-from federation.models import model_store
 
 SPEC = {"app": {"source": {"path": "app"}}, "dataset": "heart"}
 

@@ -18,7 +18,7 @@ from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import checks, incoming, verification
 from federation.api import training
 from federation.flower import messages
-from federation.wire import codec, npy
+from federation.wire.encoding import codec, npy
 from tests.fakes import exchange as fakes
 
 TYPES = [

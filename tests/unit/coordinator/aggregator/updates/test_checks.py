@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import checks, latitudes
 from federation.api import training
-from federation.wire import codec, npy
 from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec, npy
 
 LIMITS = checks.Limits(maximum_update_bytes=10_000_000, maximum_examples=1000, maximum_norm=10.0)
 TRAIN = events.Kind.TRAIN

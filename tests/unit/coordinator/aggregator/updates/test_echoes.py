@@ -6,8 +6,9 @@ import pytest
 
 from coordinator.aggregator.recording import rounds_file
 from coordinator.aggregator.updates import echoes
+from coordinator.models import unchanged_replies
 from federation.flower import secagg
-from federation.models import round_history, unchanged_replies
+from federation.models import round_history
 from federation.wire import hanse_pb2 as pb
 
 

@@ -12,9 +12,10 @@ from coordinator.aggregator import progress_collector
 from coordinator.aggregator.exchange import client_sessions
 from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
-from federation.wire import codec, digests, frames, transfers
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
+from federation.wire.encoding import codec, digests, frames
+from federation.wire.streams import transfers
 
 LENGTH = 100_000
 TIMES = 100

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from coordinator.access import authorisation
 from coordinator.aggregator import final_report
 from coordinator.aggregator.hub_messages import ClusterProgress, Progress
 from coordinator.aggregator.rounds import round_rules
@@ -19,7 +20,6 @@ from coordinator.operator.controllers import cluster_reconciler
 from coordinator.operator.planning import prerequisites, snapshot
 from federation.kube import errors, stores
 from federation.runtime import interface as runtimes
-from federation.trust import authorisation
 from federation.trust import identity as identities
 from federation.wire import denials
 from tests.fakes import controller_scene

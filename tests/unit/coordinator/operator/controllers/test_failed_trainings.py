@@ -8,9 +8,9 @@ from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator.aggregators import aggregator_workloads
 from coordinator.operator.planning import retries, snapshot
 from federation.api import training as training_api
-from federation.api.training_ending import EndingNotice, NoticeReason
-from federation.models import simulation_advice
+from federation.api.statuses.training_ending import EndingNotice, NoticeReason
 from federation.system import version
+from hanse.results import simulation_advice
 from tests.fakes import controller_scene
 from tests.fakes.controller_scene import DONE, Scene
 

@@ -8,9 +8,10 @@ import pytest
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.operator import config
 from coordinator.operator.aggregators import aggregator_workloads
+from coordinator.operator.kube import round_history
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import cluster_objects, journal_claims, previous_logs, unused_apps
-from federation.kube import round_history, stores
+from federation.kube import stores
 from federation.runtime import pods
 from tests.fakes import controller_scene, resources
 from tests.fakes.controller_scene import KEY, Scene

@@ -15,8 +15,8 @@ from coordinator.operator.aggregators import index_fetches
 from coordinator.operator.planning import snapshot
 from coordinator.operator.storage import app_store
 from edge_agent.agent import kube_objects
-from federation.api import conditions
 from federation.api import training as training_api
+from federation.api.statuses import conditions
 from federation.apps import fetch_progress, lock
 from federation.kube import errors
 from federation.runtime import interface

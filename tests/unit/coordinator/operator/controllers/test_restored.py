@@ -10,9 +10,10 @@ from collections.abc import AsyncIterator, Sequence
 import pytest
 
 from coordinator.aggregator import hub_messages
+from coordinator.operator.kube import round_history
 from coordinator.operator.planning import run_identity, snapshot
 from coordinator.operator.storage import cluster_objects, finished_records, restored_trainings
-from federation.kube import round_history, stores
+from federation.kube import stores
 from tests.fakes.controller_scene import DONE, KEY, Scene
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]

@@ -5,9 +5,10 @@ from typing import Any
 import pytest
 
 from coordinator.operator.enrollment import edge_clusters
+from coordinator.operator.kube import memory
 from coordinator.operator.planning import snapshot
-from federation.api import cluster, conditions
-from federation.kube import memory
+from federation.api import cluster
+from federation.api.statuses import conditions
 
 ENDS = 1_790_000_000.0
 STATUS = {"certificate": {"sha256": "ab" * 32, "expiresAt": "2026-09-21T14:13:20Z"}}

@@ -21,8 +21,9 @@ from coordinator.operator.enrollment import (
     token_store,
     tokens,
 )
-from federation.api import cluster, conditions, meta
-from federation.kube import memory
+from coordinator.operator.kube import memory
+from federation.api import cluster, meta
+from federation.api.statuses import conditions
 from federation.trust import certificates, keys
 from federation.trust import identity as identities
 from federation.wire import hanse_pb2 as pb

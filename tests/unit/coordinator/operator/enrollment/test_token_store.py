@@ -10,7 +10,8 @@ import pytest
 
 from coordinator.operator import local_hub
 from coordinator.operator.enrollment import token_secrets, token_store, tokens
-from federation.kube import memory, stores
+from coordinator.operator.kube import memory
+from federation.kube import stores
 from federation.wire import denials
 from tests.fakes import stores as fakes
 

@@ -13,7 +13,8 @@ from coordinator.operator.model_services import (
 from coordinator.operator.model_services.planning import ballots, served_models, version_records
 from coordinator.operator.model_services.planning.ballot_records import Standing
 from coordinator.operator.planning import prerequisites
-from federation.api import reasons, service, training
+from federation.api import service, training
+from federation.api.statuses import reasons
 from federation.kube import errors
 from tests.fakes import resources
 from tests.fakes.stores import Intercepted

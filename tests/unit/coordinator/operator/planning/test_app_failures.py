@@ -8,13 +8,13 @@ import scene
 
 from coordinator.aggregator import final_report, progress_collector
 from coordinator.aggregator.rounds import instructions
+from coordinator.models.training_view import Training
 from coordinator.operator.planning import snapshot, status_events
-from federation.api import reasons
+from federation.api.statuses import reasons
 from federation.api.training import read_status
-from federation.models.training_view import Training
 from hanse.cli.training import watch
+from hanse.common.session.session import Session
 from hanse.hub import trainings
-from hanse.session.session import Session
 
 SITES = ("bonn", "kiel", "ulm")
 TRACEBACK = ('  File "ward/task.py", line 9, in load', "    rows[column]", "KeyError: 'age'")

@@ -3,7 +3,7 @@
 import pytest
 import scene
 
-from federation.api import conditions
+from federation.api.statuses import conditions
 
 
 @pytest.mark.parametrize(

@@ -3,9 +3,9 @@
 import pytest
 
 from coordinator.aggregator.hub_messages import Progress
+from coordinator.models import training_status
 from coordinator.operator.planning import desired, snapshot
 from federation.api.training import read_status
-from federation.models import training_status
 from tests.unit.coordinator.operator.planning import scene
 
 QUEUED = ("WaitingForQuota", "It waits for quota in the queue night.")

@@ -12,7 +12,7 @@ import scene
 from coordinator.aggregator import final_report, hub_messages, progress_collector
 from coordinator.aggregator.rounds import events, instructions, machine
 from coordinator.operator.planning import desired, snapshot
-from federation.api import conditions
+from federation.api.statuses import conditions
 from federation.api.training import read_status
 
 CLOSED = snapshot.Report("WAITING", "OutsideSchedule", "Rule nights opens at 20:00.")

@@ -12,11 +12,11 @@ from rich.console import Console
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.hub_messages import ClusterProgress, Needs, Progress, RoundMetrics
 from coordinator.aggregator.rounds import events
+from coordinator.models import training_status
 from coordinator.operator.planning import desired, snapshot, status
 from federation.api import training as api
 from federation.api.training import read_status
-from federation.models import training_status
-from hanse.display import table
+from hanse.common.display import table
 
 UP = snapshot.Aggregator(started=True, address="127.0.0.1:1", server_name="s")
 BUSY = Progress(

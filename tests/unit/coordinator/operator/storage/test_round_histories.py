@@ -9,11 +9,11 @@ from pathlib import Path
 
 import pytest
 
+from coordinator.operator.kube import round_history as stored
 from coordinator.operator.planning import run_identity, runs
 from coordinator.operator.storage import round_histories
 from federation.api.training import read_status
 from federation.kube import client
-from federation.kube import round_history as stored
 from federation.models import round_history
 from tests.fakes import api_server
 

@@ -14,7 +14,8 @@ from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import training as training_api
 from federation.runtime import interface
-from federation.wire import assignments, hanse_pb2
+from federation.wire import hanse_pb2
+from federation.wire.messages import assignments
 
 DIGEST = "sha256:" + "9f" * 32
 ASSIGNMENT = assignments.Assignment(

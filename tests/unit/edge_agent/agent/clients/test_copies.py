@@ -17,7 +17,7 @@ from edge_agent.gate.privacy import notes
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
-from federation.api import dataset_privacy
+from federation.api.owner_rules import dataset_privacy
 from federation.runtime import interface, pods
 from tests.fakes import waiting
 from tests.fakes.client_pods import ASSIGNMENT, OFFER, make

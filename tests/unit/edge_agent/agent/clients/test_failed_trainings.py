@@ -5,7 +5,7 @@ import datetime as dt
 import pathlib
 
 from edge_agent.agent.clients import failed_trainings
-from federation.wire import assignments
+from federation.wire.messages import assignments
 
 RUNNING = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}")
 FAILED, OTHER = (dataclasses.replace(RUNNING, uid=uid, failed=True) for uid in ("u", "other"))

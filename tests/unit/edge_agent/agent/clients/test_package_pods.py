@@ -13,12 +13,13 @@ from edge_agent.agent.clients import app_environments, client_workloads, environ
 from edge_agent.agent.platforms import kubernetes_backend
 from edge_agent.packages import build_request
 from edge_agent.policy import decision
-from federation.api import app_packages, reasons
+from federation.api.owner_rules import app_packages
+from federation.api.statuses import reasons
 from federation.apps import bundle
 from federation.apps import lock as locks
 from federation.runtime import interface, pods
-from federation.wire.assignment_states import AssignmentState
 from federation.wire.bandwidth import rates, schedule, throttling
+from federation.wire.messages.assignment_states import AssignmentState
 from tests.fakes import client_pods, wheels
 from tests.process import federations
 

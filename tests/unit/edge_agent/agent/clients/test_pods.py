@@ -14,7 +14,7 @@ from edge_agent.client import config as client_config
 from edge_agent.policy import decision
 from federation.api import dataset as api
 from federation.runtime import interface
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes.client_pods import ASSIGNMENT, BROUGHT, DIGEST, GPU_NODES, OFFER, SETTINGS, make
 
 

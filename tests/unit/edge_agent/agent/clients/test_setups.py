@@ -11,7 +11,7 @@ from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.agent.datasets import offers, volumes
 from edge_agent.agent.platforms import kubernetes_backend
 from edge_agent.policy import decision
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.kube import client
 from federation.runtime import interface, jobs
 from tests.fakes import api_server

@@ -9,7 +9,7 @@ import pytest
 from edge_agent.agent.clients import state_claims, state_ownership
 from federation.kube import client
 from federation.runtime import interface
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import api_server
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}")

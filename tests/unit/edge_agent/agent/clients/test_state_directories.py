@@ -9,7 +9,7 @@ import pytest
 
 from edge_agent.agent.clients import client_workloads, state_directories
 from federation.system import durable
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from tests.fakes import power, system_calls
 
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", f"sha256:{'5c' * 32}")

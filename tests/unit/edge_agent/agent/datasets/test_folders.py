@@ -15,9 +15,10 @@ from edge_agent.agent.gate_control import revisions
 from edge_agent.agent.owner import owner_objects
 from edge_agent.client import folder_check
 from edge_agent.policy import decision
-from federation.api import meta, release
+from federation.api import meta
+from federation.api.owner_rules import release
 from federation.runtime import pods
-from hanse.doctor import dataset_checks, in_pod
+from hanse.upkeep.doctor import dataset_checks, in_pod
 from tests.fakes import client_pods
 from tests.unit.edge_agent.agent.owner import owner_datasets
 

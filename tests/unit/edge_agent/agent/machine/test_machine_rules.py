@@ -18,8 +18,9 @@ from edge_agent.agent.machine import (
     owner_rules,
 )
 from edge_agent.policy import decision
-from federation.api import queues, reasons
-from federation.wire import assignments
+from federation.api.fields import queues
+from federation.api.statuses import reasons
+from federation.wire.messages import assignments
 from tests.process import federations
 
 ASSIGNMENT = assignments.Assignment("uid", "lab", "tiny", "numbers", f"sha256:{'5c' * 32}")

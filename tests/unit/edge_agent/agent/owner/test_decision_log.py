@@ -1,10 +1,11 @@
 """The agent's lines in the audit log."""
 
 from edge_agent.agent.owner import decision_log
+from edge_agent.audit import writer
 from edge_agent.policy import decision
-from federation.api import reasons
-from federation.audit import events, files, writer
-from federation.wire import assignments, served_models
+from federation.api.statuses import reasons
+from federation.audit import events, files
+from federation.wire.messages import assignments, served_models
 
 
 def test_each_change_is_written_once_even_if_the_log_failed_meanwhile(tmp_path):

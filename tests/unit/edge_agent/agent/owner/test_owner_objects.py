@@ -12,8 +12,10 @@ from edge_agent.agent.datasets import offers, volume_states, volumes
 from edge_agent.agent.owner import owner_objects
 from edge_agent.policy import combining
 from edge_agent.policy import decision as policy
-from federation.api import approvals, conditions, meta
+from federation.api import meta
 from federation.api import policy as policy_api
+from federation.api.owner_rules import approvals
+from federation.api.statuses import conditions
 from federation.runtime import pods
 from tests.fakes import client_pods
 from tests.unit.edge_agent.agent.owner.owner_datasets import NOW, dataset

@@ -9,7 +9,7 @@ from typing import Any, cast
 import pytest
 
 from edge_agent.agent.owner import owner_watch
-from federation.api import approvals
+from federation.api.owner_rules import approvals
 from federation.kube import errors, stores
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]

@@ -10,8 +10,10 @@ import structlog
 from aiohttp import web
 
 from edge_agent.agent.owner import owner_webhook
-from federation.api import approvals, dataset, dataset_privacy
-from federation.audit import events, writer
+from edge_agent.audit import writer
+from federation.api import dataset
+from federation.api.owner_rules import approvals, dataset_privacy
+from federation.audit import events
 
 
 class Chat:

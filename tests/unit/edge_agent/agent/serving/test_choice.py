@@ -8,7 +8,7 @@ import json
 import pytest
 
 from edge_agent.agent.serving import choice, server_pods
-from federation.wire import served_models
+from federation.wire.messages import served_models
 
 
 def record(

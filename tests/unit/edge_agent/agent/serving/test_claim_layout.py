@@ -3,7 +3,7 @@
 import dataclasses
 
 from edge_agent.agent.serving import bookkeeping, choice, claim_layout
-from federation.wire import assignments, served_models
+from federation.wire.messages import assignments, served_models
 
 DIGEST = "sha256:" + "c" * 64
 ASSIGNMENT = assignments.Assignment(

@@ -5,7 +5,7 @@ import dataclasses
 import pytest
 
 from edge_agent.agent.serving import bookkeeping, choice, claim_layout
-from federation.wire import assignments, served_models
+from federation.wire.messages import assignments, served_models
 
 ASSIGNMENT = assignments.Assignment(
     uid="u", namespace="plant", name="check", dataset="motors", app_digest="sha256:" + "c" * 64

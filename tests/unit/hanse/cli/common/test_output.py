@@ -13,7 +13,7 @@ import typer
 from typer import testing
 
 from hanse.cli.common import groups, options, output
-from hanse.session.errors import Failed, Refused
+from hanse.common.session.errors import Failed, Refused
 
 
 @pytest.mark.parametrize("answer, deletes", [("y", True), ("n", False), ("", False)])

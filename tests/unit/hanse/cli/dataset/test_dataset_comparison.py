@@ -5,8 +5,8 @@ from pathlib import Path
 from flwr.app import Context, RecordDict
 
 from federation.analytics import histograms
-from hanse import comparisons
 from hanse.cli.dataset import dataset_comparison
+from hanse.projects import comparisons
 from tests.fakes import saved_tables
 
 

@@ -7,12 +7,13 @@ import pathlib
 import pytest
 from typer.testing import CliRunner
 
+from edge_agent.audit import writer
 from edge_agent.gate import audit_output
-from federation.audit import events, files, writer
+from federation.audit import events, files
 from hanse.cli import root
+from hanse.common.session.session import Session
 from hanse.edge.audit import audit_logs
 from hanse.results import outcomes
-from hanse.session.session import Session
 
 LOG = pathlib.Path("run/logs/audit/zurich")
 STATE = pathlib.Path("live")

@@ -8,7 +8,8 @@ import pytest
 from typer import testing
 
 from hanse.cli import root
-from hanse.edge.membership import edge_manifests, installed, joining
+from hanse.edge.membership import installed, joining
+from hanse.installation import edge_manifests
 from tests.fakes import fast_yaml
 from tests.fakes.invitations import CA_HASH, TOKEN, invitation
 

@@ -13,7 +13,7 @@ from coordinator.tracker import mlflow_records
 from federation.api.training import read_status
 from federation.models import round_history
 from hanse.cli import root
-from hanse.display import rounds_csv
+from hanse.common.display import rounds_csv
 from hanse.results import outcomes
 from hanse.simulation import summary
 from hanse.simulation.local import checkpoints

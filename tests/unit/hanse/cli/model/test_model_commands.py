@@ -11,9 +11,9 @@ from typer import testing
 
 from federation.models import round_history
 from hanse.cli import root
-from hanse.hub import models
+from hanse.common.session.session import Session
+from hanse.hub.storage import models
 from hanse.results import earlier_runs, model_cards
-from hanse.session.session import Session
 
 
 def invoke(*arguments: str) -> testing.Result:

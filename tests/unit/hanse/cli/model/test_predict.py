@@ -17,8 +17,8 @@ import pytest
 from federation.analytics.reader import batches
 from federation.models.stored_models import open_model
 from federation.serving import server
+from hanse.common.session.reporter import Reporter
 from hanse.results import scored_files
-from hanse.session.reporter import Reporter
 from tests.fakes import saved_tables, stored_models, terminal
 from tests.process import federations
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from typer import testing
 
+from coordinator.models.runs import Notes
 from federation.apps import bundle
-from federation.models.runs import Notes
 from hanse.cli import root
 from hanse.results import run_notes
 from tests.fakes import histories

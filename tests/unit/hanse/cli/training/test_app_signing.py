@@ -25,7 +25,7 @@ from edge_agent.policy import combining, decision
 from federation.api import policy, training
 from federation.api.training import read_status
 from federation.apps import bundle, signatures
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from hanse.cli import root
 from tests.fakes import resources
 

@@ -19,14 +19,14 @@ import pytest
 import yaml
 from typer import testing
 
-from federation.kube import round_history as stored
+from coordinator.models.training_view import Training
+from coordinator.operator.kube import round_history as stored
 from federation.models import round_history
-from federation.models.training_view import Training
 from hanse.cli import root
 from hanse.cli.training import watch
+from hanse.common.session.session import Session
 from hanse.hub import trainings
 from hanse.results import earlier_runs
-from hanse.session.session import Session
 from tests.fakes import foreign_statuses, resources
 from tests.unit.hanse.cli.training import hub_terminals
 from tests.unit.hanse.cli.training.hub_terminals import ContextTerminal

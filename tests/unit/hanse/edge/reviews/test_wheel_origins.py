@@ -11,11 +11,11 @@ import pytest
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.platforms import process_backend
-from federation.api import app_packages, approvals
+from federation.api.owner_rules import app_packages, approvals
 from federation.apps import lock
-from hanse.apps import stock_images
+from hanse.apps.packages import stock_images
+from hanse.common.installed import manifest_files
 from hanse.edge.reviews import wheel_origins
-from hanse.installed import manifest_files
 from tests.fakes import runtime, trainers, wheels
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import child_variables, engine
 
 

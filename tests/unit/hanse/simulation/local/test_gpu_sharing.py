@@ -8,7 +8,7 @@ import pytest
 
 from federation.api.training import FederatedTraining
 from federation.runtime import variables
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import gpu_sharing, pools, scenario
 from tests.process import federations
 

@@ -2,9 +2,9 @@
 
 from pathlib import Path
 
-from hanse.partitions import schemes
-from hanse.scaffolding import projects, templates
-from hanse.session.reporter import Reporter
+from hanse.apps.partitions import schemes
+from hanse.common.session.reporter import Reporter
+from hanse.projects.scaffolding import projects, templates
 from hanse.simulation.local import preflight, scenario
 
 

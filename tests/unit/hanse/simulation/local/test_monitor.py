@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from federation.api.training import read_status
-from hanse.display import view
+from hanse.common.display import view
 from hanse.simulation.local import monitor
 
 MODEL = {"uri": "pvc://models/7", "sha256": "ab", "round": 7}

@@ -7,7 +7,7 @@ import pytest
 
 from federation.api import manifests
 from federation.api.dataset import EdgeDataset
-from hanse.scaffolding.projects import STARTER
+from hanse.projects.scaffolding.projects import STARTER
 from hanse.simulation.local import scenario
 
 

@@ -10,11 +10,11 @@ import pytest
 
 from federation.api import training
 from federation.api.training import read_status
-from federation.models import simulation_advice
 from federation.system import forkserver
-from hanse.display import failure_report
-from hanse.installed import bundled
-from hanse.session.errors import SimulationError
+from hanse.common.display import failure_report
+from hanse.common.installed import bundled
+from hanse.common.session.errors import SimulationError
+from hanse.results import simulation_advice
 from hanse.simulation.local import missing_files, preflight, scenario
 from tests.process import federations
 

@@ -13,7 +13,7 @@ from federation.api import manifests
 from federation.api.errors import ManifestError
 from federation.apps import bundle
 from hanse.apps import on_clusters
-from hanse.session.errors import SimulationError
+from hanse.common.session.errors import SimulationError
 from hanse.simulation.local import scenario
 from tests.process import federations
 

@@ -8,9 +8,9 @@ import pytest
 
 from edge_agent.agent.clients import client_workloads
 from edge_agent.policy import decision
-from federation.api.release import Release
+from federation.api.owner_rules.release import Release
 from federation.runtime import interface, processes
-from federation.wire import assignments
+from federation.wire.messages import assignments
 from hanse.simulation.pool import backends, config
 from tests.process import federations
 

@@ -6,8 +6,8 @@ import pytest
 
 from coordinator.operator.model_services.planning import ballots
 from coordinator.operator.model_services.planning.ballots import Ballot, Edge, Mark, Report, Request, Seat
-from federation.api.reasons import ServingState as State
-from federation.api.reasons import Verdict
+from federation.api.statuses.reasons import ServingState as State
+from federation.api.statuses.reasons import Verdict
 
 ACCURACIES = {"a.2": 0.7, "a.3": 0.8, "a.4": 0.1}
 OPEN = Ballot("a.2", "a.3")

@@ -4,8 +4,8 @@ import dataclasses
 
 from coordinator.operator.model_services.planning import ballots
 from coordinator.operator.model_services.planning.ballots import Ballot, Edge, Report
-from federation.api.reasons import ServingState as State
-from federation.api.reasons import Verdict
+from federation.api.statuses.reasons import ServingState as State
+from federation.api.statuses.reasons import Verdict
 
 HOUR = 3600
 

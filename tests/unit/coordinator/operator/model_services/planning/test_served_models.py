@@ -8,7 +8,8 @@ from typing import Any
 import pytest
 
 from coordinator.operator.model_services.planning import served_models
-from federation.api import conditions, server_pods, service
+from federation.api import service
+from federation.api.statuses import conditions, server_pods
 from tests.fakes import specs
 
 URI = "pvc://hanse-models/cardiology/hospitals"

@@ -1,0 +1,1 @@
+"""What only the hub needs of logs and traces: the lines that apps print, and the ids of traces."""

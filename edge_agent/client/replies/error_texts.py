@@ -1,0 +1,76 @@
+"""Keeps the text of the errors that an app returns at the edge, because such a text can quote a row.
+
+`worker` does the same for the exceptions that an app raises. The client's own log always has the text.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from flwr.app import ConfigRecord, Context, Error, Message, RecordDict
+
+from edge_agent.client import shutdown
+from federation.flower import messages as flower_messages
+from federation.flower import older_clients
+from federation.telemetry import logs
+from federation.wire import hanse_pb2 as pb
+from federation.wire.encoding import codec
+
+log = logs.get_logger(__name__)
+
+_STATUSES_OF_FLOWER: Final = frozenset(
+    {"", "OK", "Success"}
+    | {
+        f"Client does not implement `{name}`"
+        for name in ("fit", "evaluate", "get_parameters", "get_properties")
+    }
+)
+
+
+def withhold_returned(app: shutdown.App, substitute: str) -> shutdown.App:
+    """Return the app, wrapped so that its error replies and the older API's statuses lose their text.
+
+    Args:
+        substitute: What the hub gets instead. If it is empty, the texts may leave.
+    """
+    if not substitute:
+        return app
+
+    def call(message: Message, context: Context) -> object:
+        reply = app(message, context)
+        if not isinstance(reply, Message):
+            return reply
+        if reply.has_error():
+            if (reply.error.reason or "") in _STATUSES_OF_FLOWER:
+                return reply
+            log.error("client app returned an error", detail=reply.error.reason)
+            return Message(
+                Error(reply.error.code, f"the ClientApp returned an error {substitute}"), reply_to=message
+            )
+        statuses = _replace_statuses(reply.content, substitute) if reply.has_content() else {}
+        return (
+            flower_messages.with_content(reply, RecordDict({**reply.content, **statuses}))
+            if statuses
+            else reply
+        )
+
+    return call
+
+
+def _replace_statuses(content: RecordDict, substitute: str) -> dict[str, ConfigRecord]:
+    statuses = {}
+    for name, record in content.config_records.items():
+        if older_clients.is_status(name, record) and record["message"] not in _STATUSES_OF_FLOWER:
+            log.info("client app returned a status", detail=record["message"])
+            statuses[name] = ConfigRecord({"code": record["code"], "message": substitute})
+    return statuses
+
+
+def withhold_saved(reply: codec.OutgoingMessage, substitute: str) -> codec.OutgoingMessage:
+    """Return a reply of an earlier process without its error's text. The owner may have allowed it then."""
+    if not substitute or not reply.header.HasField("error") or substitute in reply.header.error.reason:
+        return reply
+    header = pb.MessageHeader()
+    header.CopyFrom(reply.header)
+    header.error.reason = f"the ClientApp failed before its client restarted {substitute}"
+    return codec.OutgoingMessage(header, reply.arrays)

@@ -1,0 +1,1 @@
+"""Reaches a peer: addresses, name resolution, HTTP proxies, and the detection of dead connections."""

@@ -1,0 +1,1 @@
+"""Signs apps and reviews with a person's key. `federation.apps.signatures` has the format."""

@@ -1,0 +1,1 @@
+"""Lists, fetches and deletes what trainings have stored on a hub: models, journals and histories."""

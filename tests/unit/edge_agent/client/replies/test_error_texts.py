@@ -1,0 +1,113 @@
+"""Tests that the text of an error stays at the edge, except for Hanse's own sentences."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from collections.abc import Callable
+from http import HTTPStatus
+from pathlib import Path
+
+import pytest
+from flwr.app import ConfigRecord, Context, Error, Message, RecordDict
+
+from edge_agent.client import worker
+from edge_agent.client.replies import error_texts
+from federation import tables
+from federation.apps import tracebacks
+from federation.flower import host
+from federation.flower import messages as flower_messages
+from tests.fakes import exchange as fakes
+
+process = fakes.process
+
+SUBSTITUTE = "(ask the owner)"
+CELL = "Meier"
+
+
+def answer(app: Callable[[Message], object]) -> worker.Answer:
+    request = Message(RecordDict(), 5, "train")
+    flower_messages.set_message_id(request, "m-1")
+    guarded = error_texts.withhold_returned(lambda message, _: app(message), SUBSTITUTE)
+    app_code = tracebacks.AppCode(Path(__file__).parent, substitute=SUBSTITUTE)
+    context: Context = host.make_context(1, 5, {}, {})
+    return worker.Worker(guarded, context, app_code).answer(request)
+
+
+def to_text(answered: worker.Answer) -> str:
+    return f"{flower_messages.to_wire(answered.reply).header}{answered.traceback_tail}"
+
+
+@pytest.mark.promise("The text of an app's exception stays at the edge")
+@pytest.mark.parametrize(
+    ("fail", "type_name"),
+    [
+        (float, "ValueError"),
+        (lambda cell: {}[cell], "KeyError"),
+        (lambda cell: Path(f"/none/{cell}.csv").read_text(), "FileNotFoundError"),
+        (HTTPStatus, "ValueError"),
+        (lambda cell: getattr(sys, cell), "AttributeError"),
+        (eval, "NameError"),
+        (sys.exit, "SystemExit"),
+    ],
+)
+def test_an_exception_keeps_its_type_and_source_line_but_not_its_text(fail, type_name: str) -> None:
+    answered = answer(lambda _: fail(CELL))
+    assert CELL not in to_text(answered)
+    assert SUBSTITUTE in answered.reply.error.reason
+    assert answered.traceback_tail[-1] == f"{type_name}: {SUBSTITUTE}"
+    assert "    answered = answer(lambda _: fail(CELL))" in answered.traceback_tail
+
+
+def test_the_name_of_a_missing_module_and_an_exit_status_leave() -> None:
+    assert (
+        "No module named 'absent'" in answer(lambda _: importlib.import_module("absent")).reply.error.reason
+    )
+    assert answer(lambda _: sys.exit(3)).reply.error.reason == "the ClientApp called exit(3)"
+
+
+@pytest.mark.parametrize(
+    ("table", "sentence"),
+    [
+        (f"name,age\nAnna,{CELL}\n", "line 2, column age: the value is not a number"),
+        (f"{CELL},Basel\nKeller,Bern\n", "has no column age"),
+    ],
+)
+@pytest.mark.parametrize("is_wrapped", [False, True])
+def test_the_readers_sentence_leaves_without_a_cell(tmp_path, table: str, sentence: str, is_wrapped) -> None:
+    (tmp_path / "rows.csv").write_text(table)
+
+    def read(_: Message) -> None:
+        try:
+            list(tables.numbers(tmp_path / "rows.csv", ["age"]))
+        except tables.Unreadable as error:
+            if is_wrapped:  # as the starter does
+                raise ValueError(error) from None
+            raise
+
+    answered = answer(read)
+    assert sentence in answered.reply.error.reason
+    assert CELL not in to_text(answered)
+
+
+def test_a_returned_error_keeps_only_its_code() -> None:
+    answered = answer(lambda message: Message(Error(42, CELL), reply_to=message))
+    assert answered.reply.error.code == 42
+    assert CELL not in to_text(answered)
+
+
+@pytest.mark.parametrize(("text", "expected"), [(CELL, SUBSTITUTE), ("Success", "Success")])
+@pytest.mark.parametrize("code", [0, 3])
+def test_a_status_of_the_older_api_keeps_only_its_code(code: int, text: str, expected: str) -> None:
+    content = RecordDict({"fitres.status": ConfigRecord({"code": code, "message": text})})
+    reply = answer(lambda message: Message(content, reply_to=message)).reply
+    assert dict(reply.content["fitres.status"]) == {"code": code, "message": expected}
+    assert content["fitres.status"]["message"] == text  # the app may keep its own record
+
+
+def test_a_saved_error_loses_the_text_that_was_allowed_earlier() -> None:
+    saved = flower_messages.to_wire(Message(Error(2, CELL), reply_to=Message(RecordDict(), 5, "train")))
+    withheld = error_texts.withhold_saved(saved, SUBSTITUTE)
+    assert CELL not in str(withheld.header)
+    assert error_texts.withhold_saved(withheld, SUBSTITUTE) is withheld
+    assert error_texts.withhold_saved(saved, "") is saved

@@ -1,0 +1,20 @@
+"""Doctor knows what the release before this one needs."""
+
+import pytest
+
+from federation.system import releases, version
+from hanse.upkeep.doctor import requirements
+from tools import earlier_requirements
+
+
+@pytest.mark.slow
+def test_the_record_is_that_of_the_releases_in_git():
+    assert earlier_requirements.RECORD.read_text() == earlier_requirements.text()
+
+
+def test_the_release_before_this_one_is_recorded():
+    major, minor = releases.read_minor(version.VERSION)
+    needs = requirements.of_earlier_release(f"{major}.{minor - 1}.7", "hub")
+    assert needs, "add it to tools/earlier_requirements.py, and run that"
+    assert "ClusterRole create jobs.batch " in needs.permissions
+    assert ".spec.dataset" in needs.fields["federatedtrainings.hanse.dev"]
