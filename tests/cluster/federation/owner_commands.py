@@ -12,8 +12,7 @@ from tests.cluster.federation.trainings import Clusters
 EDGE = "plant"
 LOAD_IMAGES = """
 import sys
-from hanse.installation.distribution import images
-from hanse.simulation.lab import choose
+from hanse.simulation.clusters.engine import choose, images  # their own paths differ between releases
 from hanse.simulation.clusters import engine
 choose.lab(sys.argv[1]).load([images.together(images.build(engine.TARGETS, print))], [sys.argv[2]])
 """

@@ -70,7 +70,7 @@ def train(message, context):
 """
 
 BUILD_IMAGES = """
-from hanse.installation.distribution import images
+from hanse.simulation.clusters.engine import images  # its own path differs between releases
 print(images.together(images.build(["edge-agent", "client"], print)))
 """
 

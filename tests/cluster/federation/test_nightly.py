@@ -36,8 +36,7 @@ CRON_JOB = Path(__file__).resolve().parents[3] / "manifests/gitops/jobs/retrain-
 
 JOIN = """
 import asyncio, sys
-from hanse.installation.distribution import images
-from hanse.simulation.lab import choose
+from hanse.simulation.clusters.engine import choose, images  # their own paths differ between releases
 from hanse.simulation.clusters import engine, federation
 lab, edge = choose.lab(sys.argv[1]), sys.argv[2]
 lab.load([images.together(images.build(engine.TARGETS, print))], [edge])

@@ -26,8 +26,7 @@ while True:
 """
 INSTALL = """
 import asyncio, sys
-from hanse.installation.distribution import images
-from hanse.simulation.lab import choose
+from hanse.simulation.clusters.engine import choose, images  # their own paths differ between releases
 from hanse.simulation.clusters import engine, federation
 lab, edges = choose.lab(sys.argv[1]), sys.argv[2:]
 lab.load([images.together(images.build(engine.TARGETS, print))], ["hub", *edges])
