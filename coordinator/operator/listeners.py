@@ -1,4 +1,8 @@
-"""The coordinator's two gRPC listeners: one for edges that join, and one with mTLS for all other calls."""
+"""The coordinator's two gRPC listeners: one for edges that join, and one with mTLS for all other calls.
+
+A cluster that joins has no certificate yet, and gRPC's Python server either requires client certificates or
+does not ask for them. So one listener serves only `Join`, and the other requires a certificate.
+"""
 
 from __future__ import annotations
 

@@ -2,6 +2,9 @@
 
 The aggregator says goodbye when the training is over. The agent also sends SIGTERM, often first: it may
 arrive while this process is still returning from sending its last reply.
+
+A client exits with 0 only after a goodbye. Doing so at every SIGTERM would hide evictions, and would complete
+a Job that Kueue has preempted.
 """
 
 from __future__ import annotations

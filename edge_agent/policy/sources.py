@@ -1,4 +1,9 @@
-"""The kinds of `spec.volume` of a dataset, with all that an edge must know of each. Pure."""
+"""The kinds of `spec.volume` of a dataset, with all that an edge must know of each. Pure.
+
+A folder is a kind of its own, because an older CRD prunes unknown fields: a plain `subPath` would turn into
+the whole PVC after a rollback, whereas pruning a whole kind leaves the dataset invalid. The privacy budget
+belongs to the PVC, so that changing the folder cannot reset it.
+"""
 
 from __future__ import annotations
 

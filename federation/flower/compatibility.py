@@ -3,6 +3,10 @@
 The decision rests on behavior, not on the version number: `self_test` runs once for each installed copy of
 such a version, in a process of its own, because it patches Flower and may fail to import it. For a tested
 version, nothing runs.
+
+Flower publishes a release every two weeks, and most change nothing that Hanse relies on. A lock brings one
+only on request, because an app that works on Hanse's Flower should not change. The oldest Flower that a lock
+may bring is a constant, so that an upgrade of Hanse voids no approval.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@
 The settings are in the ConfigMap `hanse-pod-defaults`, in the namespace of the coordinator or the agent. A
 hub sends none of this to an edge. `apply` is the one function that puts them into a pod, and it also fits the
 pod to the LimitRanges of its namespace. `pod_environments` reads both from the API server.
+
+The SELinux level is unset by default, because OpenShift assigns its own, and setting one can relabel an
+owner's PVC.
 """
 
 from __future__ import annotations

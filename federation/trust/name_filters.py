@@ -8,6 +8,9 @@ connection, it keeps to it while that works, so that a firewall does not log a r
 
 Under a bandwidth limit, either way leads through a pacing relay (`federation.wire.bandwidth`). It comes last,
 so that it counts the bytes of the outer connection too.
+
+TLS runs inside TLS because gRPC sends the name that it verifies. With the hub's host name in every
+certificate, an aggregator could pose as the coordinator, so only the outer connection has that name.
 """
 
 from __future__ import annotations

@@ -2,6 +2,10 @@
 
 It runs the projects' code with the packages of this Python. Read a project before you run it.
 `NAME.toml` beside the project `NAME` may hold a user's corrections; `Corrections` has the keys.
+
+Both sides are seeded at the start and before each message, and the stock side runs without a SuperLink or
+Ray. On Flower 1.41 and Python 3.11, mostly with two clients, a few rounds and synthetic data, the models of
+public projects differed by at most 2e-16.
 """
 
 from __future__ import annotations

@@ -8,6 +8,9 @@ With even shares, each of k members adds 1 / k of the strictest member's varianc
 in total, each adds 1 / k of its own instead, and the stricter ones make up the shortfall. A gate adds its
 share to every float array of the round's message, even a counter, because all members sign that message,
 whereas the hub controls what a gate remembers from earlier rounds.
+
+The request for even shares is part of the signed invitation, so no member relies on a share that another gate
+was not asked to add.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 It describes a message's arrays to `checks` and reads their values in blocks. Checking a reply of any size
 needs a few megabytes of memory.
+
+Flower carries any bytes under any label, so the hub checks whatever numpy would decode, and passes the rest
+on unopened.
 """
 
 from __future__ import annotations

@@ -2,6 +2,8 @@
 
 Each rank has its own saved state, so a client that may have state keeps its number of ranks after a change
 of labels or overrides. The training's status records that number.
+
+An edge gets one set of resources and ranks, so agents and owners' limits need no knowledge of overrides.
 """
 
 from __future__ import annotations

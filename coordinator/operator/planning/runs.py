@@ -7,6 +7,8 @@ change that may change during a run. Both rules follow from the `Change` of each
 
 Otherwise its object is deleted after `spec.ttlSecondsAfterFinished`, or when its namespace has too many
 finished trainings. Its model stays.
+
+`spec.discardRun` refers to one run, so that a setting left in Git cannot delete the rounds of a later one.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ Each edge evaluates its loss, gradient and curvature at `Search.point`. Their su
 rows, so each step is the one that the pooled rows give. With the whole matrix of second derivatives this is
 Newton's method, which needs about six rounds. With its diagonal alone it is L-BFGS, which needs a hundred or
 more (Nocedal and Wright 2006, Numerical Optimization, algorithms 7.4 and 7.5).
+
+The linear template uses Newton's method up to 2,000 coefficients, and L-BFGS above that.
 """
 
 from __future__ import annotations

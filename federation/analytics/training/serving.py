@@ -1,4 +1,8 @@
-"""Answers requests with a model of a table. `federation.serving.predictors` describes the attributes."""
+"""Answers requests with a model of a table. `federation.serving.predictors` describes the attributes.
+
+This module applies a table's settings to requests, instead of the template, so that stored models benefit
+too.
+"""
 
 from __future__ import annotations
 

@@ -4,6 +4,9 @@ Nothing else reads these keys from a run config, and a template imports this mod
 set. An app of an earlier release can therefore have a `threshold` with its own meaning.
 
 The rest of the library finds the settings in `Settings`, and the threshold in the model's `Schema`.
+
+Folds are not stratified, because an edge never chooses rows by their label. If one fold is too small, an edge
+holds out nobody in any fold, because the hub could subtract the other folds from the total.
 """
 
 from __future__ import annotations

@@ -12,6 +12,11 @@ queue. A relay asks for a turn only when it has bytes in hand, so a reply that t
 tick has no effect on other connections. The agent's session uses no relay.
 Without a limit, none of this runs.
 
+One relay for the whole edge would need the gate's address checks and the proxy's login a second time, and
+would be an open way out for other pods. The aggregator learns the limit, because it must send shorter chunks
+so that its pings are not delayed. The deadline that it advises assumes 70 % of a download limit, because
+downloads reached 72 to 81 % at a round trip of 600 ms.
+
 - `rates`: the limit as owners write it, and the sizes and times that follow from it.
 - `announcement`: tells an aggregator the limit.
 - `throttling`: the limit with the address of the schedule.

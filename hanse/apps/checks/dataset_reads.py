@@ -2,6 +2,9 @@
 
 An app finds the dataset by a path in `context.node_config`. The source can prove that the app never takes
 that path, but not that it reads the files, so the only other answer is "unknown".
+
+Observing the run is no alternative: a spying `node_config` broke apps that pickle it, and inotify does not
+say which process opened a file.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
 """Assigns each row of a table to one edge. The result depends only on the rows and the seed.
 
 numpy promises the same numbers in all its releases only for RandomState, so that is the generator.
+
+The Dirichlet partitioner of `flwr-datasets` 0.6.1 is not used, because it draws again and may give up, and
+its rounding gives the last part a row from almost every class. With 1,797 digits, ten edges and alpha 0.1,
+over 100 seeds, its parts have 5.0 classes and ours 4.7, and the largest class makes up 60% and 59%.
 """
 
 from __future__ import annotations

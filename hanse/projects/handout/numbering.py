@@ -1,4 +1,7 @@
-"""Decides whether real edges get partition-id and num-partitions, and warns of an app that ignores rows."""
+"""Decides whether real edges get partition-id and num-partitions, and warns of an app that ignores rows.
+
+Edges get these keys only if the app needs them, because many apps take them as a sign to load public data.
+"""
 
 from __future__ import annotations
 

@@ -19,6 +19,7 @@ pytestmark = [pytest.mark.torch, pytest.mark.process]
 
 EXAMPLE = running.ROOT / "simulations" / "sensors"
 GUIDE = (running.ROOT / "docs/guide/sensors.md").read_text("utf-8")
+README = (EXAMPLE / "README.md").read_text("utf-8")
 SITES = ("office", "machine", "servers", "road")
 
 
@@ -36,10 +37,10 @@ def read_hours(site: str) -> tuple[np.ndarray, int]:
 
 @pytest.fixture(scope="module")
 def results(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A run of the example with the guide's recipe for a scaler, which it writes into a file."""
+    """A run of the example with its README's recipe for a scaler, which it writes into a file."""
     place = tmp_path_factory.mktemp("sensors")
     package = shutil.copytree(EXAMPLE, place / "example") / "app" / "forecast"
-    *_, for_client, for_server = re.findall(r"```python\n(.*?)```", GUIDE, re.DOTALL)
+    *_, for_client, for_server = re.findall(r"```python\n(.*?)```", README, re.DOTALL)
     with (package / "client_app.py").open("a") as module:
         module.write(for_client)
     server = (package / "server_app.py").read_text()

@@ -2,6 +2,9 @@
 
 A record is made once, and never changes. It comes from the training while that still has the spec and the app
 that made the model. Otherwise it comes from the card and the app in the model store; see `stored_versions`.
+
+It is a ConfigMap, because the coordinator cannot open a team's model store. Versions with different code are
+compared by two evaluations, since one client has only one image, one set of packages and one approval.
 """
 
 from __future__ import annotations

@@ -2,6 +2,14 @@
 
 Images are built by manifests/images/Dockerfile with Docker, and by `build` without it. A test compares both
 with this module.
+
+Each layer of Python packages depends only on its lock file and the base image, so that edges do not pull it
+again. The layers that adapt the base system are not reproducible, and some runtimes pull every layer above
+one that has changed.
+
+The agent's image has only what the agent and the gate import, and the gate shares it because a new name would
+break owners' mirrors. Images in which apps run keep all of Hanse's packages, because approved apps may import
+them.
 """
 
 from __future__ import annotations
