@@ -56,7 +56,7 @@ exec "$@"
 AS_AFTER_PIPX = """\
 # Installs the service's copy as `hanse join` does under the system's Python. That needs a package index.
 import pathlib
-from hanse.edge.machine import service
+from hanse.machine import service  # its path in the previous release
 
 service.python = lambda: (pathlib.Path("/usr/bin/python3.13"), "3.13")
 service.build(service.environment(), print)
