@@ -98,6 +98,7 @@ def assign(
     except table_formats.Unreadable as error:
         raise persons.NotDivisible(str(error)) from None
     with _explained(title):
+        parquet_rows.check_columns(path)
         schema = parquet_rows.read_schema(path)
         form = _form(path, title, schema, row_persons)
     row_parts = list(map(part_of, row_persons))
@@ -117,6 +118,8 @@ def _cells(path: Path, layout: table_formats.Layout) -> Iterator[list[str]]:
 def _explained(title: str) -> Iterator[None]:
     try:
         yield
+    except parquet_rows.UnsupportedColumn as error:
+        raise persons.NotDivisible(f"{title}: {error}") from None
     except parquet_rows.ERRORS as error:
         raise persons.NotDivisible(f"pyarrow cannot divide {title} ({error}); export it again") from None
 
@@ -129,8 +132,8 @@ def _form(path: Path, title: str, schema: pa.Schema, row_persons: Sequence[str])
         raise persons.NotDivisible(f"{title} has damaged metadata of pandas; export it again") from None
     ordered = {column.field_name for column in (pandas.columns if pandas else ()) if column.is_ordered}
     categories = {
-        field.name: _categories(path, f"{title}, column {field.name}", position, row_persons)
-        for position, field in enumerate(schema)
+        field.name: _categories(path, f"{title}, column {field.name}", field.name, row_persons)
+        for field in schema
         if field.name in ordered and _is_text(field.type)  # pandas reads other categories as plain values
     }
     return _Form([_public(field) for field in schema if not _numbers_rows(field)], pandas, categories)
@@ -162,7 +165,7 @@ def _public(field: pa.Field) -> pa.Field:
     return pa.field(field.name, data_type, nullable=True, metadata=extension or None)
 
 
-def _categories(path: Path, place: str, position: int, row_persons: Sequence[str]) -> list[str]:
+def _categories(path: Path, place: str, name: str, row_persons: Sequence[str]) -> list[str]:
     """Return the values of an ordered category, which every part receives.
 
     That is safe if the owner wrote the list, but `astype("category")` derives it from the rows. If only one
@@ -171,8 +174,7 @@ def _categories(path: Path, place: str, position: int, row_persons: Sequence[str
     Raises: persons.NotDivisible if the list may reveal a person, or the row groups disagree about it.
     """
     holders, lists, remaining = dict[str, set[str]](), set[tuple[str, ...]](), iter(row_persons)
-    for batch in parquet_rows.read_encoded(path):
-        column = batch.column(position)
+    for column in parquet_rows.read_encoded(path, name):
         for value, person in zip(column.to_pylist(), remaining, strict=False):
             if value is not None:
                 holders.setdefault(value, set()).add(person)

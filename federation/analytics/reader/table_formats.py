@@ -217,17 +217,42 @@ def parquet_batches(path: Path) -> Any:
     arro3 aborts the process if the Arrow schema in the file's footer has a dictionary of booleans or of
     nulls, which pandas writes for such categories. Such a file is read without that schema: a category then
     has the type of its values, and a time with a zone is in UTC.
+
+    It also aborts if a batch spans row groups that together have more categories than 8-bit codes can count.
+    A file with such codes is read without the schema too, but its other columns get their types back.
     """
     from arro3.core import DataType
     from arro3.io import read_parquet
 
     batches = read_parquet(path)
-    if not any(_has_unreadable_dictionary(field, DataType) for field in batches.schema.types):
+    kinds = batches.schema.types
+    is_unreadable = any(_has_unreadable_dictionary(kind, DataType) for kind in kinds)
+    if not is_unreadable and not any("Dictionary(Int8" in repr(kind) for kind in kinds):
         return batches
     with path.open("rb") as stream:
         content = mmap.mmap(stream.fileno(), 0, access=mmap.ACCESS_COPY)  # the file stays as it is
     content[content.rfind(b"ARROW:schema")] = ord("_")
-    return read_parquet(memoryview(content))
+    plain = read_parquet(memoryview(content))
+    return plain if is_unreadable else _DecodedBatches(batches.schema, plain)
+
+
+@dataclasses.dataclass(frozen=True)
+class _DecodedBatches:
+    """Casts batches that were read without their schema back to it, except that categories stay decoded."""
+
+    schema: Any
+    plain: Any
+
+    def __iter__(self) -> Iterator[Any]:
+        from arro3.core import DataType, RecordBatch
+
+        kinds = [kind.value_type if DataType.is_dictionary(kind) else kind for kind in self.schema.types]
+        for batch in self.plain:
+            columns = [
+                column if DataType.is_nested(kind) else column.cast(kind)
+                for column, kind in zip(batch.columns, kinds, strict=True)
+            ]
+            yield RecordBatch.from_arrays(columns, names=self.schema.names)
 
 
 def _has_unreadable_dictionary(data_type: Any, types: Any) -> bool:
@@ -263,9 +288,28 @@ def _data_columns(batches: Any) -> list[int]:
 
 
 def _texts(column: Any, types: Any) -> list[str]:
+    if types.is_timestamp(column.type) or types.is_date32(column.type):
+        return _time_texts(column, types)
     if not (types.is_nested(column.type) or types.is_fixed_size_binary(column.type)):
         column = column.cast(types.string())  # a float32 stays 0.7, as in a CSV file
     return ["" if value is None else str(value).strip() for value in column.to_pylist()]
+
+
+def _time_texts(column: Any, types: Any) -> list[str]:
+    """Spell dates or timestamps. DuckDB stores `infinity` as the largest integer, which is no valid time."""
+    from arro3 import compute, core
+
+    is_date = types.is_date32(column.type)
+    numbers = column.cast(types.int32() if is_date else types.int64()).to_pylist()
+    largest = 2**31 - 1 if is_date else 2**63 - 1
+    is_valid = not is_date and column.type.time_unit == "ns"  # in nanoseconds, that integer is in 2262
+    infinite = {} if is_valid else {largest: "infinity", -largest: "-infinity"}
+    if not infinite.keys().isdisjoint(numbers):
+        column = compute.filter(
+            column, core.Array([number not in infinite for number in numbers], types.bool())
+        )
+    texts = iter(column.cast(types.string()).to_pylist())
+    return [infinite.get(number) or next(texts) or "" for number in numbers]
 
 
 # ---- workbooks ---------------------------------------------------------------------------------------------

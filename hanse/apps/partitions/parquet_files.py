@@ -22,6 +22,7 @@ class Source:
     def __init__(self, path: Path) -> None:
         self._path = path
         with self._explained():
+            parquet_rows.check_columns(path)
             self._schema = parquet_rows.read_schema(path)
             decoded = parquet_rows.decode_schema(self._schema)
             self._rows = pa.Table.from_batches(parquet_rows.read(path), decoded).combine_chunks()
@@ -34,20 +35,22 @@ class Source:
 
     def _read_ordered_categories(self) -> dict[str, list[str]]:
         """Return the categories of each ordered column. Those that a later row group adds come last."""
-        ordered: dict[int, dict[str, None]] = {
-            place: {}
-            for place, field in enumerate(self._schema)
+        ordered: dict[str, dict[str, None]] = {
+            field.name: {}
+            for field in self._schema
             if pa.types.is_dictionary(field.type) and field.type.ordered
         }
-        for batch in parquet_rows.read_encoded(self._path) if ordered else ():
-            for place, categories in ordered.items():
-                categories.update(dict.fromkeys(batch.column(place).dictionary.to_pylist()))
-        return {self._schema.names[place]: list(categories) for place, categories in ordered.items()}
+        for name, categories in ordered.items():
+            for column in parquet_rows.read_encoded(self._path, name):
+                categories.update(dict.fromkeys(column.dictionary.to_pylist()))
+        return {name: list(categories) for name, categories in ordered.items()}
 
     @contextlib.contextmanager
     def _explained(self) -> Iterator[None]:
         try:
             yield
+        except parquet_rows.UnsupportedColumn as error:
+            raise SimulationError(f"--partition {self._path}: {error}") from error
         except parquet_rows.ERRORS as error:
             raise SimulationError(
                 f"--partition {self._path}: pyarrow cannot divide the file ({error}); export it again"

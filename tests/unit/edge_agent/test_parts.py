@@ -1,5 +1,6 @@
 """Dividing a private dataset: no part depends on a person of another part."""
 
+import datetime as dt
 import gzip
 import hashlib
 import json
@@ -13,7 +14,7 @@ from arro3 import core, io
 
 from edge_agent.parts import division_files, partitioning, persons
 from federation.api.owner_rules import dataset_privacy
-from tests.fakes import saved_tables
+from tests.fakes import parquet_samples, saved_tables
 from tests.unit.edge_agent.divided_programs import PARTS, divided
 
 PANDAS_FILE = Path(__file__).parents[2] / "golden" / "pandas-patients.parquet"
@@ -267,6 +268,30 @@ def test_ordered_categories_are_kept_only_if_all_row_groups_agree(tmp_path):
         assert (column.type.ordered, column.dictionary.to_pylist()) == (True, stages)
     with pytest.raises(persons.NotDivisible, match="the order of its categories cannot be read"):
         divided(tmp_path / "b", {"t.pq": write_stages(tmp_path / "t", stages, ["low", "rare"])})
+
+
+@pytest.mark.parametrize("write", parquet_samples.DIVISIBLE)
+def test_parquet_parts_have_the_values_and_types_of_unusual_columns(tmp_path, write):
+    source = write(tmp_path / "t")
+    divided(tmp_path, {"t.pq": (tmp_path / "t").read_bytes()}, record_key="id")
+    assert parquet_samples.read_parts(tmp_path.glob("[0-9]/t.pq")).equals(source)
+
+
+@pytest.mark.parametrize(("write", "message"), parquet_samples.REFUSED)
+def test_a_parquet_column_that_would_change_is_refused(tmp_path, write, message):
+    write(tmp_path / "t")
+    with pytest.raises(persons.NotDivisible, match=message):
+        divided(tmp_path, {"t.pq": (tmp_path / "t").read_bytes()}, record_key="id")
+
+
+def test_narrow_category_codes_do_not_move_people_whose_key_is_a_time_with_a_zone(tmp_path):
+    births = pa.array([dt.datetime(1990, 1, day) for day in range(1, 29)], pa.timestamp("us", "+02:00"))
+    members = []
+    for name, codes in (("narrow", pa.int8()), ("wide", pa.int32())):
+        wards = pa.array(["a", "b"] * 14).dictionary_encode().cast(pa.dictionary(codes, pa.string()))
+        pq.write_table(pa.table({"born": births, "ward": wards}), tmp_path / "t")
+        members.append(divided(tmp_path / name, {"t.pq": (tmp_path / "t").read_bytes()}, record_key="born"))
+    assert members[0] == members[1]
 
 
 def test_parquet_with_categories_of_booleans_is_divided(tmp_path):

@@ -16,7 +16,7 @@ from federation.trust import identity
 from hanse.apps.partitions import schemes
 from hanse.cli.root import app
 from hanse.simulation.local import scenario
-from tests.fakes import saved_tables
+from tests.fakes import parquet_samples, saved_tables
 
 HEADER = "Id,Town,Class"
 ROWS = [f"{number:03},{('Zürich', 'ZÜRICH', '../Bern', '')[number % 4]},{number % 3}" for number in range(60)]
@@ -84,6 +84,20 @@ def test_parquet_keeps_its_types() -> None:
 
     sizes = np.concatenate([io.read_parquet(file).read_all()["Size"].to_numpy() for file in files])
     assert (sizes.dtype, sorted(sizes)) == (np.float32, list(range(9)))
+
+
+@pytest.mark.parametrize("write", parquet_samples.DIVISIBLE)
+def test_parquet_parts_have_the_values_and_types_of_unusual_columns(write) -> None:
+    source = write(Path("t.parquet"))
+    files = hanse.new("study", partition="t.parquet").glob("edges/*/data/data.parquet")
+    assert parquet_samples.read_parts(files).equals(source)
+
+
+@pytest.mark.parametrize(("write", "message"), parquet_samples.REFUSED)
+def test_a_parquet_column_that_would_change_is_refused(write, message: str) -> None:
+    write(Path("t.parquet"))
+    with pytest.raises(hanse.Error, match=message):
+        hanse.new("study", partition="t.parquet")
 
 
 @pytest.mark.parametrize("alpha", [0.1, 1.0, 10.0])
