@@ -267,6 +267,12 @@ async def connect(url: str, credentials: Mapping[str, str]) -> AsyncIterator[Cli
             yield Client(url)
 
 
+def import_library() -> None:
+    """Import MLflow ahead of the first `connect`, which otherwise does it."""
+    with _environment(FIXED_SETTINGS):
+        import mlflow  # noqa: F401
+
+
 def _choose_trusted(authorities: str, scratch: pathlib.Path) -> dict[str, str]:
     """Return the setting for these certificates, or else for the system's. Raises: ssl.SSLError, OSError.
 

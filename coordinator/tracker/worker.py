@@ -1,6 +1,7 @@
 """Logs a simulation in MLflow, in a process of its own: `python -m coordinator.tracker.worker`.
 
-The simulation writes one `Request` to stdin for each export, as a line of JSON, and reads the `Response` from
+The worker imports MLflow while the simulation starts, and writes an empty line when it is ready. The
+simulation writes one `Request` to stdin for each export, as a line of JSON, and reads the `Response` from
 stdout. The process stays between exports, because importing MLflow takes far longer than logging a round, and
 exits when stdin is closed. The credentials come from its environment.
 """
@@ -46,6 +47,9 @@ def main() -> None:
     os.environ.update(mlflow_client.FIXED_SETTINGS)  # also for a call that outlasts its export
     responses = sys.stdout
     with contextlib.redirect_stdout(sys.stderr):  # nothing that a library prints may look like a response
+        mlflow_client.import_library()
+        responses.buffer.write(b"\n")
+        responses.flush()
         for line in sys.stdin.buffer:
             try:
                 response = Response(logged=asyncio.run(_export(Request(**json.loads(line)))))

@@ -244,7 +244,7 @@ class Sweep:
     def _track(self, url: str) -> None:
         directories = [record.directory for record in self.sorted_runs if record.directory and record.rounds]
         for directory in directories:
-            result = tracking.finish(self._session, directory, url)
+            result = tracking.finish(self._session, directory, url, more_follow=directory != directories[-1])
             self._session.note(tracking.sentence(result))
             if not result["url"] and directory != directories[-1]:  # each further attempt may take a minute
                 self._session.note(f"log the runs after it in the table with `hanse track RUN --to {url}`")

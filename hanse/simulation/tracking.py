@@ -54,23 +54,25 @@ async def follow(results: Path, url: str, plan: scenario.Scenario) -> None:
     if url.startswith(wandb_export.SCHEME):  # its package would block the event loop
         return
     configuration = scenario.configuration(plan)
-    with contextlib.suppress(OSError):
-        async with tracker_process.start() as tracker:
-            is_first = True
-            while True:
-                began = time.monotonic()
-                pause = INTERVAL_SECONDS
-                if Training(live_status.read(results).get("training", {})).started_at:
-                    with contextlib.suppress(Failed, OSError):
-                        await tracker.export(_build_request(results, url, configuration))
-                    if not is_first:  # the first export also waits for MLflow to be imported
-                        pause = max(pause, (time.monotonic() - began) / SHARE_OF_TIME)
-                    is_first = False
-                await asyncio.sleep(pause)
+    with contextlib.suppress(OSError), tracker_process.borrow() as tracker:
+        is_first = True
+        while True:
+            began = time.monotonic()
+            pause = INTERVAL_SECONDS
+            if Training(live_status.read(results).get("training", {})).started_at:
+                with contextlib.suppress(Failed, OSError):
+                    await tracker.export(_build_request(results, url, configuration))
+                if not is_first:  # the first export also waits for MLflow to be imported
+                    pause = max(pause, (time.monotonic() - began) / SHARE_OF_TIME)
+                is_first = False
+            await asyncio.sleep(pause)
 
 
-def finish(session: Session, results: Path, url: str) -> dict[str, str]:
+def finish(session: Session, results: Path, url: str, *, more_follow: bool = False) -> dict[str, str]:
     """Send the tracker what it does not have yet of a finished simulation.
+
+    Args:
+        more_follow: Whether to keep the process that logs, because another run is logged if this one is.
 
     Returns:
         The `url` of the run in the tracker, which is empty if the export has failed, and a `message` that
@@ -82,6 +84,7 @@ def finish(session: Session, results: Path, url: str) -> dict[str, str]:
     except OSError:  # a run that is read-only can be logged, too
         target = ["--to", shlex.quote(url)]
     configuration = earlier_runs.read_json(results / REPORT_FILE).get("configuration") or {}
+    logged = None
     try:
         if url.startswith(wandb_export.SCHEME):
             logged = wandb_export.send(url, records.read(results), results, configuration)
@@ -92,6 +95,9 @@ def finish(session: Session, results: Path, url: str) -> dict[str, str]:
     except (Failed, wandb_export.ExportFailed, OSError) as error:
         again = suggestions.command("track", shlex.quote(earlier_runs.shown(results)), *target)
         return {"url": "", "message": f"{str(error).rstrip('.')}. To log the run later: {again}"}
+    finally:
+        if not (logged and more_follow):
+            tracker_process.close_idle()
     return {"url": logged.url, "message": logged.note}
 
 
@@ -105,8 +111,8 @@ def text(result: dict[str, str]) -> str:
 
 
 async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> export.Logged:
-    """Run one export in a new process. Raises: Failed, OSError."""
-    async with tracker_process.start() as tracker:
+    """Run one export. Raises: Failed, OSError."""
+    with tracker_process.borrow() as tracker:
         return await tracker.export(_build_request(results, url, configuration))
 
 

@@ -11,8 +11,9 @@ from pathlib import Path
 import pytest
 
 import hanse
+from hanse.common.session.session import Session
 from hanse.results import live_status
-from hanse.simulation import tracking
+from hanse.simulation import tracker_process, tracking
 from hanse.simulation.local import scenario
 from tests.fakes import finished_runs, mlflow
 from tests.process import federations, running
@@ -78,4 +79,39 @@ async def test_a_followed_run_is_logged_again_when_it_changes(
         following.cancel()
         with pytest.raises(asyncio.CancelledError):
             await following
+        tracker_process.close_idle()
     assert len(server.runs) == 1
+
+
+def test_a_sweep_starts_one_process_for_all_its_exports(tmp_path: Path) -> None:
+    starts = tmp_path / "starts"
+    (tmp_path / "sitecustomize.py").write_text(
+        f"import sys\nif 'coordinator.tracker.worker' in sys.orig_argv: open({str(starts)!r}, 'a').write('x')"
+    )
+    federations.SimulationFiles(federations.honest(2)).write(tmp_path / "scenario")
+    with mlflow.serve() as server:
+        arguments = (tmp_path / "scenario", "--sweep", "rounds=1,2", "--parallel", "1", "--track", server.url)
+        run = running.simulate(tmp_path, *arguments, environment={"PYTHONPATH": f"{running.ROOT}:{tmp_path}"})
+        assert run.process.returncode == 0, run.diagnostics()
+    assert [logged["status"] for logged in server.runs.values()] == ["FINISHED"] * 2
+    assert starts.read_text() == "x"
+
+
+async def test_the_last_export_uses_the_process_that_was_started_with_the_simulation(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    federations.SimulationFiles(federations.honest(2)).write(tmp_path / "scenario")
+    starts = tmp_path / "starts"
+    (tmp_path / "sitecustomize.py").write_text(f"open({str(starts)!r}, 'a').write('x')")
+    monkeypatch.setenv("PYTHONPATH", f"{running.ROOT}:{tmp_path}")
+    results = finished_runs.write("a", {}, {"auc": 0.8})
+    with mlflow.serve() as server:
+        plan = scenario.read(tmp_path / "scenario")
+        following = asyncio.create_task(tracking.follow(tmp_path / "not-started", server.url, plan))
+        await asyncio.sleep(0)
+        following.cancel()
+        await asyncio.wait([following])
+        await asyncio.to_thread(tracking.finish, Session(), results, server.url)
+    assert [logged["status"] for logged in server.runs.values()] == ["FINISHED"]
+    assert starts.read_text() == "x"
