@@ -19,7 +19,7 @@ import pathlib
 import site
 import sys
 
-from federation.apps import errors, layout
+from federation.apps import errors, hidden_mlflow, layout
 from federation.system import interpreter, parser_lock
 
 VARIABLE = layout.ENVIRONMENT_VARIABLE
@@ -81,11 +81,15 @@ def activate() -> None:
 
 
 def activate_or_exit() -> None:
-    """`activate`, for the first lines of a program: a failure ends the process with one sentence."""
+    """`activate`, for the first lines of a program: a failure ends the process with one sentence.
+
+    Because the process exists only to run the app, this also hides Hanse's own MLflow from it.
+    """
     try:
         activate()
     except errors.UnfitLock as error:
         sys.exit(str(error))
+    hidden_mlflow.hide()
 
 
 def _is_online() -> bool:
@@ -127,10 +131,11 @@ def _link_datasets(app: pathlib.Path, files: pathlib.Path) -> set[pathlib.Path]:
 
 
 def link_files(app: pathlib.Path) -> None:
-    """Give an unpacked app its declared files, as links into the current environment.
+    """Give an unpacked app its declared files, as links into the current environment, and MLflow if it asks.
 
     Raises: InvalidProject if a package would be imported in place of a module of the app; OSError.
     """
+    hidden_mlflow.set_app(app)
     directory = current()
     if directory is None:
         return

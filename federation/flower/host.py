@@ -34,7 +34,7 @@ from flwr.supercore.task_identity import TaskIdentity
 from federation.api import sentences
 from federation.api.statuses import failures
 from federation.apps import config as app_config
-from federation.apps import errors, flower_versions, tracebacks
+from federation.apps import errors, flower_versions, hidden_mlflow, tracebacks
 from federation.apps import scripts as app_scripts
 from federation.flower import compatibility, scripts, serialising
 from federation.flower.internals import Check
@@ -122,6 +122,7 @@ def load_server_app(reference: str, directory: pathlib.Path | None) -> ServerApp
 
     Raises: AppNotLoadable(reference, module, last_line).
     """
+    hidden_mlflow.set_app(directory)
     if directory is not None and (commands := _read_scripts(reference, directory)):
         return scripts.ServerScript(directory, commands)
     app = _load(reference, directory)
@@ -139,6 +140,7 @@ def load_client_app(
 
     Raises: AppNotLoadable(reference, module, last_line).
     """
+    hidden_mlflow.set_app(directory)
     if directory is not None and (commands := _read_scripts(reference, directory)):
         with _loading(reference):
             return scripts.ClientScript(directory, commands, context or make_context(0, 0, {}, {}))

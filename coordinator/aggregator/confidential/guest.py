@@ -23,6 +23,7 @@ from coordinator.aggregator import config as configs
 from coordinator.aggregator import hosts
 from coordinator.aggregator.confidential import chip as chips
 from coordinator.aggregator.rounds import events
+from federation.apps import hidden_mlflow
 from federation.attestation import evidence, guest_policy, snp
 from federation.flower import node_ids
 from federation.masks import keys as gate_keys
@@ -89,6 +90,7 @@ class Guest(hosts.Host):
 
     def add_app_files(self, directory: pathlib.Path) -> None:
         """Add none, because the gates have verified only the app."""
+        hidden_mlflow.set_app(directory)
 
     def limit_imports(self, directory: pathlib.Path) -> pathlib.Path:
         return directory
