@@ -56,9 +56,11 @@ class Cache(Mapping[stores.Key, stores.Object]):
             return [stores.Change("DELETED", self._items.pop(key))] if is_cached else []
         if uid in self._deleted_uids:
             return []
+        # This also drops a late change of an earlier resource with the same name.
+        if cached is not None and stores.is_newer(stores.version_of(cached), stores.version_of(resource)):
+            return []
         if is_cached:
-            cached_version, version = stores.version_of(self[key]), stores.version_of(resource)
-            if cached_version == version or stores.is_newer(cached_version, version):
+            if stores.version_of(self[key]) == stores.version_of(resource):
                 return []
             effects = [stores.Change("MODIFIED", resource)]
         else:  # it may replace another resource with this name, whose deletion was missed

@@ -38,6 +38,11 @@ CASES: dict[str, tuple[list[News], str | None, list[str]]] = {
     "a list does not make older": ([put(7), listing(5, resource(4))], "7", []),
     "another one of the same name": ([put(1), put(4, "u2")], "4", ["u1"]),
     "the end of an earlier one of the same name": ([put(4, "u2"), gone(3)], "4", []),
+    "a late watch of an earlier one": (
+        [listing(4, resource(4, "u2")), put(2), gone(3), put(5, "u2")],
+        "5",
+        [],
+    ),
 }
 
 
