@@ -169,10 +169,7 @@ class Model:
             return protocol.Request(
                 {name: _tensor(values, inputs.get(name)) for name, values in columns.items()}
             )
-        cells = {
-            name: values if isinstance(values, list) else np.atleast_1d(values)
-            for name, values in columns.items()
-        }
+        cells = {name: _to_cells(values) for name, values in columns.items()}
         return protocol.read_cells(cells, predictor.inputs, predictor.optional, table)
 
     def _columns(self, model_input: Any) -> Mapping[Any, Any]:
@@ -200,6 +197,18 @@ def _to_values(series: Any) -> Any:
     values = series.to_numpy(object, copy=True)
     values[series.isna().to_numpy()] = None  # pandas has several marks for a missing value
     return values.tolist()
+
+
+def _to_cells(values: Any) -> Any:
+    """Return a column as a list or an array. A masked cell is missing, whatever value lies under its mask."""
+    if isinstance(values, list):
+        return values
+    array = np.atleast_1d(values)
+    if not hasattr(array, "mask"):
+        return array
+    if array.dtype.kind == "f":
+        return np.ma.filled(array, np.nan)
+    return [None if cell is np.ma.masked else cell for cell in array]
 
 
 def _to_series(values: protocol.Values) -> Any:

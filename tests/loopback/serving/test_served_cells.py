@@ -258,6 +258,14 @@ def test_a_data_frame_keeps_spaced_columns_and_warns_of_missing_ones(
     assert caplog.messages == ["the data frame has no column for these inputs: smoker, seen"]
 
 
+@pytest.mark.parametrize("kind", [float, int, str])
+def test_a_masked_cell_is_a_gap(stays: Any, kind: type) -> None:
+    model = pyfunc.Model(stays.directory)
+    weights = np.ma.array(np.array([140, 60], kind), mask=[True, False])
+    masked, plain = (model.predict({"weight": column})["probability"] for column in (weights, [None, 60]))
+    assert masked.tolist() == plain.tolist() != model.predict({"weight": [140, 60]})["probability"].tolist()
+
+
 def test_an_edge_skips_the_columns_of_its_own_tables(app: Any, stays: Any, tmp_path: Path) -> None:
     model = table_models.store(
         app, stays.directory.with_name("rows.csv"), tmp_path / "run", Schema.without_training
