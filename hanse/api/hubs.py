@@ -189,7 +189,12 @@ class Hub:
             return Table(invitations.document(record, now) for record in listed)
 
     def create_token(
-        self, cluster: str = "", *, expires: float | str = "24h", approve: bool = False, address: str = ""
+        self,
+        cluster: str = "",
+        *,
+        expires: float | str = invitations.DEFAULT_LIFETIME,
+        approve: bool = False,
+        address: str = "",
     ) -> dict[str, Any]:
         """Create a token for one join. Return the fields of `hanse token create -o json`, for `Edge.join`.
 

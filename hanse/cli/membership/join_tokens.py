@@ -39,7 +39,7 @@ def create(
     ] = None,
     expires: Annotated[
         str, typer.Option(metavar="DURATION", help="How long the token is valid, such as 30m, 24h or 7d.")
-    ] = "24h",
+    ] = invitations.DEFAULT_LIFETIME,
     approve: Annotated[
         bool,
         typer.Option("--approve", help="Approve the cluster automatically when it joins."),
