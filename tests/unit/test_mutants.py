@@ -23,9 +23,9 @@ TEST = "from shelf import Shelf\n\ndef test_surplus():\n    assert Shelf().surpl
 SURVIVOR = '["shelf.py::Shelf.surplus"]\n"return count << > => >= >> self.limit" = "{}"'
 
 
-def run(project: pathlib.Path) -> subprocess.CompletedProcess[str]:
+def run(project: pathlib.Path, *arguments: str) -> subprocess.CompletedProcess[str]:
     variables = os.environ | {"PYTHONPATH": str(ROOT)}
-    command = [sys.executable, "-m", "tools.mutants"]
+    command = [sys.executable, "-m", "tools.mutants", *arguments]
     return subprocess.run(command, cwd=project, env=variables, capture_output=True, text=True)
 
 
@@ -50,6 +50,23 @@ def test_a_survivor_fails_the_run_until_it_is_explained_or_caught(tmp_path: path
     third = run(tmp_path)
     assert third.returncode == 1 and "No survivor needs this entry" in third.stdout, third
     assert "2 mutants, 2 caught" in third.stdout
+
+
+def test_only_the_edited_lines_of_a_moved_file_have_changed(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "tools/mutants").mkdir(parents=True)
+    (tmp_path / "tools/mutants/groups.toml").write_text(
+        '[[a]]\ncode = ["shelf.py"]\ntests = ["test_shelf.py"]'
+    )
+    (tmp_path / "tools/mutants/explained.toml").write_text("")
+    (tmp_path / "test_shelf.py").write_text(TEST)
+    (tmp_path / "rack.py").write_text(CODE.replace("return 2", "return 1"))
+    git = ["git", "-C", str(tmp_path), "-c", "user.name=Test", "-c", "user.email=test@example.org"]
+    for step in ("init -b main", "add .", "commit -m Start", "mv rack.py shelf.py"):
+        subprocess.run([*git, *step.split()], check=True, capture_output=True)
+    (tmp_path / "shelf.py").write_text(CODE)
+
+    done = run(tmp_path, "--changed")
+    assert done.returncode == 0 and "1 mutants, 1 caught" in done.stdout, done
 
 
 def test_a_row_for_arguments_drops_and_replaces_them(tmp_path: pathlib.Path) -> None:

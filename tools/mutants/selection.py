@@ -12,6 +12,7 @@ from pathlib import Path
 
 from tools.mutants import mutations
 
+_NEW_PATH = re.compile(r"^\+\+\+ (\S+)$", re.MULTILINE)
 _HUNK = re.compile(r"^@@ \S+ \+(\d+)(?:,(\d+))? @@", re.MULTILINE)
 
 
@@ -56,7 +57,7 @@ def choose(
             if names and not any(_is_named(row, code, name) for name in names):
                 continue
             path = code.partition("::")[0]
-            changed_lines = None if base is None else _changed_lines(root, base, path)
+            changed_lines = None if base is None else _read_changed_lines(root, base).get(path, set())
             if changed_lines == set():
                 continue
             mutants = [
@@ -99,14 +100,23 @@ def _mutants_in(root: Path, path: str) -> list[mutations.Mutant]:
 
 
 @functools.cache
-def _changed_lines(root: Path, base: str, path: str) -> set[int]:
-    """Return the lines of a file that differ from where the branch left `base`, committed or not."""
-    command = ["git", "diff", "--merge-base", "--unified=0", "--no-color", base, "--", path]
-    diff = subprocess.run(command, cwd=root, capture_output=True, text=True)
+def _read_changed_lines(root: Path, base: str) -> dict[str, set[int]]:
+    """Return each file's lines that differ from where the branch left `base`, committed or not.
+
+    One diff covers all files, because git cannot tell from a single path that the file was only moved.
+    """
+    options = ["--merge-base", "--unified=0", "--no-color", "--no-prefix", "--find-renames", "-l0"]
+    diff = subprocess.run(
+        ["git", "diff", *options, base, "--", "*.py"], cwd=root, capture_output=True, text=True
+    )
     if diff.returncode != 0:
         raise TableError(f"git cannot compare with {base}: {diff.stderr.strip()}")
+    paths_and_hunks = _NEW_PATH.split(diff.stdout)[1:]
     return {
-        line
-        for start, count in _HUNK.findall(diff.stdout)
-        for line in range(int(start), int(start) + max(int(count or 1), 1))
+        path: {
+            line
+            for start, count in _HUNK.findall(hunks)
+            for line in range(int(start), int(start) + max(int(count or 1), 1))
+        }
+        for path, hunks in zip(paths_and_hunks[::2], paths_and_hunks[1::2], strict=True)
     }
