@@ -107,7 +107,7 @@ class SSHClient:
 
 CHECK = """
 import sys
-from federation.models import model_store
+from coordinator.models import model_store
 try:
     model_store.check("sftp://127.0.0.1/m", model_store.Key({"options.json": sys.argv[1].encode()}))
 except model_store.StoreFailed as error:

@@ -18,7 +18,14 @@ sys.argv[0] = "hanse"
 from hanse.cli import main
 main.main()
 """
-HEAVY = {"flwr", "numpy", "grpc", "kopf", "celpy", "matplotlib", "safetensors", "coordinator", "edge_agent"}
+PROGRAMS = {
+    *(
+        f"coordinator.{name}"
+        for name in ("operator.controllers", "operator.planning", "aggregator", "tracker")
+    ),
+    *(f"edge_agent.{name}" for name in ("agent", "gate", "client", "policy")),
+}
+HEAVY = {"flwr", "numpy", "grpc", "kopf", "celpy", "matplotlib", "safetensors", *PROGRAMS}
 
 
 def imported(*arguments, **variables):

@@ -7,6 +7,7 @@ import statistics
 import pytest
 
 from coordinator.aggregator.recording import assembly
+from coordinator.aggregator.updates import measurements
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from edge_agent.gate.filters import replies
@@ -40,7 +41,7 @@ def evaluate(accuracy: float, trial: int, *, older_gate: str = "", aggregate: fl
     for edge, examples in EXAMPLES.items():
         noisy = mechanism.add_noise(total, sigma, edge.encode(), str(trial).encode())
         scales = () if edge == older_gate else question.describe_noise(noisy, sigma, PARTS).scales
-        transfer = assembly.Transfer(pb.MessageHeader(filters=["privacy"], metric_noise=scales), 0, 0)
+        transfer = measurements.Transfer(pb.MessageHeader(filters=["privacy"], metric_noise=scales), 0, 0)
         metrics = question.reply(noisy, PARTS).metrics
         assembler.settled(0, edge, {**metrics, "num-examples": examples}, transfer, (0, 0))
         values.append(metrics["accuracy"])
