@@ -25,12 +25,13 @@ from federation.api.text import yaml_text
 from federation.runtime import pods
 from federation.trust import bundle
 from federation.wire.network import addresses, proxies
+from hanse.common.api_server import kube_api
 from hanse.common.installed import manifest_files
 from hanse.common.session.errors import Refused
 
 Manifest = dict[str, Any]
 
-NAMESPACE: Final = "hanse"
+NAMESPACE: Final = kube_api.EDGE_NAMESPACE
 AGENT: Final = "hanse-agent"
 DOOR_POLICY: Final = "hanse-agent-door"
 """The NetworkPolicy that allows the agent to connect to its hub."""

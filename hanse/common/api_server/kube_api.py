@@ -37,7 +37,7 @@ def sentence(error: errors.KubernetesError) -> str:
         namespace = "choose your namespace with -n, or " if 'in the namespace "default"' in text else ""
         from hanse.common.api_server import roles  # it imports yaml
 
-        needed = roles.lacking(text, HUB_NAMESPACE) or "this permission"
+        needed = roles.lacking(text, HUB_NAMESPACE, EDGE_NAMESPACE) or "this permission"
         return f"{text}; {namespace}ask the cluster's administrator for {needed}"
     return text
 

@@ -17,13 +17,12 @@ _REFUSAL = re.compile(
 """How Kubernetes' authorizers describe a request. A Status object has no fields for its verb or namespace."""
 
 _OBJECT_NAME = re.compile(r'"([^"]+)" is forbidden')
-_EDGE_NAMESPACE = "hanse"
 _FOR_THE_CLUSTER = ("hanse-clusters-view", "hanse-hub-operator", "hanse-auditor")
 _FOR_A_TEAM = ("hanse-data-scientist",)
 _FOR_AN_EDGE = ("hanse-datasets-view", "hanse-datasets-edit")
 
 
-def lacking(refusal: str, hub_namespace: str) -> str:
+def lacking(refusal: str, hub_namespace: str, edge_namespace: str) -> str:
     """Return the role that the user lacks, and where; empty if none of Hanse's roles allows the request."""
     request = _REFUSAL.search(refusal)
     if request is None:
@@ -32,15 +31,15 @@ def lacking(refusal: str, hub_namespace: str) -> str:
     allowing = {role for role, rule in _rules() if _allows(rule, request, name)}
     namespace = request["namespace"]
     in_namespace = (
-        _FOR_AN_EDGE if namespace in (hub_namespace, _EDGE_NAMESPACE) else _FOR_A_TEAM + _FOR_AN_EDGE
+        _FOR_AN_EDGE if namespace in (hub_namespace, edge_namespace) else _FOR_A_TEAM + _FOR_AN_EDGE
     )
     for role in in_namespace if namespace else ():
         if role in allowing:
             return f"the role {role} in namespace {namespace}"
-    for role in () if namespace == _EDGE_NAMESPACE else _FOR_THE_CLUSTER:
+    for role in () if namespace == edge_namespace else _FOR_THE_CLUSTER:
         if role in allowing:
             return f"the role {role}"
-    if namespace in (hub_namespace, _EDGE_NAMESPACE):
+    if namespace in (hub_namespace, edge_namespace):
         return f"Kubernetes' role edit in namespace {namespace}"
     return ""
 

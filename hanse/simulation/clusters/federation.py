@@ -18,14 +18,15 @@ import yaml
 from federation.runtime import pod_defaults
 from federation.system import library_settings
 from federation.wire.network import addresses
+from hanse.common.api_server import kube_api
 from hanse.common.installed import bundled
 from hanse.common.session.errors import SimulationFailed
 from hanse.simulation.clusters import commands
 from hanse.simulation.lab import base
 from hanse.simulation.lab import interface as labs
 
-HUB_NAMESPACE = "hanse-system"
-EDGE_NAMESPACE = "hanse"
+HUB_NAMESPACE = kube_api.HUB_NAMESPACE
+EDGE_NAMESPACE = kube_api.EDGE_NAMESPACE
 REGISTRY = "localhost/hanse"
 READY_SECONDS = int(labs.READY_TIMEOUT_SECONDS)
 
