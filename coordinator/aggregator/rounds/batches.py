@@ -490,7 +490,6 @@ class Batches(records.Ledger):
             case events.Errored(code, text) if message.batch.is_for_gates:
                 self._settle(message, fact, instructions.Error(code, text), text)
             case events.Accepted(examples):
-                message.examples = examples
                 self._settle(message, fact, instructions.Reply(message.message_id, examples), "")
                 self._report_cluster(node, reasons.ClusterState.REPORTED, examples=examples)
                 if _is_round(message.batch):
