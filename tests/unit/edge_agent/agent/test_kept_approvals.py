@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import errno
 import json
 from pathlib import Path
 
@@ -16,7 +17,7 @@ from edge_agent.policy import decision
 from federation.api.owner_rules import approvals
 from federation.api.schemas import validation
 from federation.wire.messages import assignments
-from tests.fakes import owned_edge, resources
+from tests.fakes import owned_edge, resources, system_calls
 
 RULE = {"name": "research"}
 REVISION_OF_0_12 = '{"number":0,"digest":"","data":{"place":"","reload":"","content":"","checksum":""}}'
@@ -119,3 +120,46 @@ def test_the_next_run_of_a_begun_training_waits(edge: Edge) -> None:
     assert edge.decide() == "Allowed"
     edge.gate.discard(client_workloads.make_name(edge.training.uid, edge.training.name))
     assert edge.decide() == "ApprovalNeeded"
+
+
+def test_a_begun_training_waits_if_its_code_was_rejected_under_another_name(edge: Edge) -> None:
+    edge.allow_as_0_12()
+    assert edge.decide() == "Allowed"
+    assert edge.decide(uid="another", name="another") == "ApprovalNeeded"
+    rejection = approvals.Verdict(
+        result="Rejected", terms=edge.decided.terms, at=owned_edge.NOW, reason="No."
+    )
+    assert edge.decide(verdicts=(rejection,)) == "ApprovalNeeded"
+
+
+def fail_to_store_the_record(patch: pytest.MonkeyPatch) -> None:
+    system_calls.fail(patch, "replace", errno.ENOSPC, lambda _, target: "kept-approval" in str(target))
+
+
+def test_a_new_training_does_not_pass_for_a_begun_one_after_a_full_disk(edge: Edge, monkeypatch) -> None:
+    automatic = RULE | {"approval": "Automatic"}
+    with monkeypatch.context() as patch:
+        fail_to_store_the_record(patch)
+        assert edge.decide(automatic) == "Allowed"
+        assert edge.decide() == "ApprovalNeeded"
+    assert edge.decide(automatic) == "Allowed"
+    edge.restart()
+    assert edge.decide() == "ApprovalNeeded"
+
+
+def test_a_begun_training_keeps_only_its_terms_after_a_full_disk(edge: Edge, monkeypatch) -> None:
+    edge.allow_as_0_12()
+    with monkeypatch.context() as patch:
+        fail_to_store_the_record(patch)
+        assert edge.decide() == "Allowed"
+        assert edge.decide(image="own:1") == "ApprovalNeeded"
+    assert edge.decide() == "Allowed"
+    edge.restart()
+    assert edge.decide(image="own:1") == "ApprovalNeeded"
+    assert edge.decide() == "Allowed"
+
+
+def test_only_the_agents_user_can_read_or_change_what_a_training_keeps(edge: Edge) -> None:
+    assert edge.decide(RULE | {"approval": "Automatic"}) == "Allowed"
+    (record,) = edge.gate.state_directory.rglob("kept-approval.json")
+    assert [path.stat().st_mode & 0o777 for path in (record.parent, record)] == [0o700, 0o600]

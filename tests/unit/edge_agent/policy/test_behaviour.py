@@ -9,6 +9,7 @@ import pytest
 from edge_agent.policy import behaviour, combining, decision, reviews, rules
 from federation.api import gate_terms
 from federation.api.owner_rules import approvals
+from federation.policy import rule_losses
 from federation.wire.messages import assignment_fields, assignments, served_models
 from tests.fakes import trainers
 
@@ -196,3 +197,17 @@ def test_a_review_checks_disclosure_with_masks_only_if_the_owner_demands_them(
     review = reviews.build_approval_request(request, "read", owners, trainers.NOW, protection=None)
     assert any(sentence.startswith("Secure aggregation") for sentence in review.answer)
     assert review.check.masked is is_masked
+
+
+@pytest.mark.parametrize(("rule", "is_lost"), [({}, False), ({"release": {"arrays": ["*"]}}, True)])
+def test_under_masks_only_an_egress_policy_takes_a_metric_away(rule: dict, is_lost: bool) -> None:
+    request = request_of(dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"]))
+    grant = combining.decide(request, [trainers.policy_of({"name": "all"} | rule)], trainers.NOW)
+    assert ("Metrics" in grant.list_losses(rule_losses.Needs(metrics=frozenset({"auc"})))) == is_lost
+
+
+def test_under_an_egress_policy_only_a_simulation_sends_the_text_of_an_error() -> None:
+    rule = {"name": "all", "appOutput": "Allow", "release": {"arrays": ["*"]}}
+    grant = combining.decide(request_of(ASSIGNMENT), [trainers.policy_of(rule)], trainers.NOW)
+    assert not grant.sends_error_text
+    assert dataclasses.replace(grant, is_simulated=True).sends_error_text

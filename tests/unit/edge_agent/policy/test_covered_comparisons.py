@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from edge_agent.policy import combining, decision, reviews
+from edge_agent.policy import combining, decision, reviews, rules
 from federation.api import policy as api
 from federation.api.owner_rules import approvals, comparisons
 from hanse.common.session.errors import Refused
@@ -51,11 +51,11 @@ HISTOGRAMS = dataclasses.replace(
 )
 
 
-def make_policy(*verdicts: dict) -> api.EdgePolicy:
+def make_policy(*verdicts: dict, rule: dict = RULE) -> api.EdgePolicy:
     usual = {"result": "Approved", "terms": TRAINING.terms, "at": NOW}
     text = approvals.annotation_of(approvals.Verdict(**usual | fields) for fields in verdicts)
     metadata = {"name": "heart", "annotations": {approvals.ANNOTATION: text}}
-    return api.EdgePolicy.model_validate({"metadata": metadata, "spec": {"rules": [RULE, OF_DATASETS]}})
+    return api.EdgePolicy.model_validate({"metadata": metadata, "spec": {"rules": [rule, OF_DATASETS]}})
 
 
 def decide(request: decision.Request, *verdicts: dict, **changes: object) -> decision.Decision:
@@ -123,6 +123,49 @@ def test_only_the_pinned_app_with_its_usual_bins_runs_without_an_egress_policy(c
     assert isinstance(decide(HISTOGRAMS, {}, **change), decision.Refused)
 
 
+@pytest.mark.parametrize(
+    "pin", [{"apps": {"digests": [TRAINING.app_digest]}}, {"runConfig": {"free": ["*"]}}], ids=str
+)
+def test_a_rule_that_pins_only_the_app_or_the_settings_still_compares_the_terms(pin: dict) -> None:
+    policies = [make_policy({}, rule=RULE | pin)]
+    assert isinstance(combining.decide(BASELINE, policies, NOW), decision.Allowed)
+    changed = dataclasses.replace(BASELINE, run_config='{"rate": 0.6}')
+    assert combining.decide(changed, policies, NOW).reason == "ApprovalNeeded"
+
+
+@pytest.mark.parametrize("is_reference", [False, True])
+def test_a_paired_baseline_is_covered_whatever_the_training_says_about_a_reference(
+    is_reference: bool,
+) -> None:
+    def with_reference(request: decision.Request, value: bool) -> decision.Request:
+        return dataclasses.replace(request, run_config=json.dumps({"first-model-is-reference": value}))
+
+    approval = {"terms": with_reference(TRAINING, is_reference).terms}
+    assert isinstance(decide(with_reference(BASELINE, True), approval), decision.Allowed)
+
+
+def test_a_name_with_a_star_is_no_comparison() -> None:
+    assert decide(BASELINE, {}, training="h*").reason == "ApprovalNeeded"
+
+
+def test_a_new_approval_gives_a_baseline_a_new_allowance() -> None:
+    earlier = {"at": NOW - dt.timedelta(days=1)}
+    assert decide(BASELINE, earlier).approval != decide(BASELINE, {}).approval
+
+
+def test_the_approved_training_keeps_the_allowance_that_0_12_has_counted() -> None:
+    """That release has computed the digest, under which a gate stores its count."""
+    assert decide(TRAINING, {}).approval == "61e9b2066211574a49f39b0979b8f8b62d3c881cf45d7ab24558e9902dc8cb1c"
+
+
+def test_the_approval_of_a_models_use_covers_no_use_of_a_baseline() -> None:
+    use = {"use": decision.Use.EVALUATION, "strategy": "Evaluation", "rounds": 1}
+    approved, of_baseline = (dataclasses.replace(request, **use) for request in (TRAINING, BASELINE))
+    policies = [make_policy({"terms": approved.terms}, rule=RULE | {"serve": "Allow"})]
+    assert isinstance(combining.decide(approved, policies, NOW), decision.Allowed)
+    assert combining.decide(of_baseline, policies, NOW).reason == "ApprovalNeeded"
+
+
 def test_code_that_was_rejected_under_another_name_needs_its_own_approval() -> None:
     rejection = {
         "result": "Rejected",
@@ -140,6 +183,12 @@ def test_the_review_says_what_else_it_covers() -> None:
     assert "Other sites receive this site's model" in warnings(TRAINING)
     assert "lab/heart-alone-a, lab/heart-alone-b" in warnings(TRAINING) and "histograms" in warnings(TRAINING)
     assert not warnings(BASELINE)
+
+
+@pytest.mark.parametrize("change", [{"effect": "Deny"}, {"approvedWith": None}], ids=str)
+def test_only_a_rule_that_allows_and_names_a_training_has_comparisons(change: dict) -> None:
+    rule = {name: value for name, value in (RULE | {"release": None} | change).items() if value is not None}
+    assert not rules.read(make_policy(rule=rule))[0].comparisons
 
 
 @pytest.mark.parametrize(

@@ -25,11 +25,11 @@ SUBSTITUTE = "(ask the owner)"
 CELL = "Meier"
 
 
-def answer(app: Callable[[Message], object]) -> worker.Answer:
+def answer(app: Callable[[Message], object], substitute: str = SUBSTITUTE) -> worker.Answer:
     request = Message(RecordDict(), 5, "train")
     flower_messages.set_message_id(request, "m-1")
-    guarded = error_texts.withhold_returned(lambda message, _: app(message), SUBSTITUTE)
-    app_code = tracebacks.AppCode(Path(__file__).parent, substitute=SUBSTITUTE)
+    guarded = error_texts.withhold_returned(lambda message, _: app(message), substitute)
+    app_code = tracebacks.AppCode(Path(__file__).parent, substitute=substitute)
     context: Context = host.make_context(1, 5, {}, {})
     return worker.Worker(guarded, context, app_code).answer(request)
 
@@ -111,3 +111,37 @@ def test_a_saved_error_loses_the_text_that_was_allowed_earlier() -> None:
     assert CELL not in str(withheld.header)
     assert error_texts.withhold_saved(withheld, SUBSTITUTE) is withheld
     assert error_texts.withhold_saved(saved, "") is saved
+
+
+def test_a_returned_error_keeps_its_text_if_the_owner_allows_that() -> None:
+    answered = answer(lambda message: Message(Error(42, CELL), reply_to=message), substitute="")
+    assert answered.reply.error.reason == CELL
+
+
+def test_flowers_own_sentence_about_a_missing_method_leaves() -> None:
+    sentence = "Client does not implement `evaluate`"
+    answered = answer(lambda message: Message(Error(0, sentence), reply_to=message))
+    assert answered.reply.error.reason == sentence
+
+
+def test_an_answer_that_is_no_message_is_named() -> None:
+    assert "returned NoneType" in answer(lambda _: None).reply.error.reason
+
+
+def test_an_apps_own_record_is_not_taken_for_a_status() -> None:
+    values = {"code": 1, "message": "declared"}
+    content = RecordDict({"notes": ConfigRecord(values)})
+    assert dict(answer(lambda message: Message(content, reply_to=message)).reply.content["notes"]) == values
+
+
+def test_a_saved_error_still_answers_its_message_with_its_code() -> None:
+    saved = flower_messages.to_wire(
+        answer(lambda message: Message(Error(42, CELL), reply_to=message), "").reply
+    )
+    header = error_texts.withhold_saved(saved, SUBSTITUTE).header
+    assert (header.reply_to_message_id, header.error.code) == ("m-1", 42)
+
+
+def test_a_saved_reply_with_content_does_not_become_an_error() -> None:
+    saved = flower_messages.to_wire(answer(lambda message: Message(RecordDict(), reply_to=message)).reply)
+    assert not error_texts.withhold_saved(saved, SUBSTITUTE).header.HasField("error")

@@ -7,7 +7,8 @@ import types
 
 import numpy as np
 import pytest
-from flwr.app import Array, ArrayRecord, ConfigRecord, Message, MetricRecord, RecordDict
+import structlog
+from flwr.app import Array, ArrayRecord, ConfigRecord, Error, Message, MetricRecord, RecordDict
 from flwr.common import ndarrays_to_parameters
 from flwr.compat.common.recorddict_compat import parameters_to_arrayrecord
 
@@ -128,3 +129,62 @@ def test_an_app_in_an_image_declares_with_the_line_in_its_refusal(monkeypatch, t
 def test_sends_must_be_a_list_of_names(value: object, tmp_path) -> None:
     with pytest.raises(errors.InvalidProject, match="is not a list of record names"):
         app_config.read_sends({"tool": {"hanse": {"sends": value}}}, tmp_path)
+
+
+@pytest.mark.parametrize("first", ["declared", "fitres.status", "secaggplus_configs"])
+def test_a_record_after_one_that_may_leave_is_checked(first: str) -> None:
+    records = {first: ConfigRecord({"code": 0, "message": "OK"}), "debug": ConfigRecord({"name": "Meier"})}
+    setup = {"secaggplus_configs": ConfigRecord({"stage": "setup"})}
+    assert 'record "debug"' in answer("train", records, declared=["declared"], sent=setup).reply.error.reason
+
+
+@pytest.mark.parametrize("stype", ["numpy.ndarray", "xgboost"])
+def test_bytes_without_a_type_and_shape_are_no_single_number(stype: str) -> None:
+    record = ArrayRecord({"rows": Array("", (), stype, b"Meier,Basel")})
+    assert answer("query", {"it": record}).reply.has_error()
+
+
+def test_an_array_with_as_many_bytes_as_the_hubs_needs_its_shape_too() -> None:
+    sent = {"arrays": ArrayRecord({"w": Array(np.zeros((2, 3)))})}
+    assert answer("evaluate", {"it": ArrayRecord({"w": Array(np.ones((3, 2)))})}, sent=sent).reply.has_error()
+
+
+def test_a_reply_for_a_gate_that_filters_is_not_checked() -> None:
+    record = ConfigRecord({"name": "Meier"})
+    assert answer("train", {"it": record}, action=UndeclaredRecords.PASS).reply.content["it"] is record
+
+
+def test_an_evaluation_keeps_a_record_that_was_empty() -> None:
+    records = {"metrics": MetricRecord(), "debug": ConfigRecord({"name": "Meier"})}
+    assert list(answer("evaluate", records, action=UndeclaredRecords.OMIT).reply.content) == ["metrics"]
+
+
+def test_the_check_does_not_hide_what_is_wrong_with_an_apps_answer() -> None:
+    def fail(message, context, app):
+        return Message(Error(42, "no rows"), reply_to=message)
+
+    assert answer("train", {}, mod=fail).reply.error.code == 42
+    assert "returned NoneType" in answer("train", {}, mod=lambda *_: None).reply.error.reason
+
+
+def test_the_line_to_write_has_the_undeclared_records_of_all_replies() -> None:
+    names = iter(["curve", "größen"])
+
+    def app(message, context):
+        return Message(RecordDict({next(names): MetricRecord({"points": [0.5]})}), reply_to=message)
+
+    checked = reply_check.ReplyCheck(UndeclaredRecords.REFUSE, (), is_in_image=False).around(app)
+    context = host.make_context(1, 5, {}, {})
+    replies = [checked(Message(RecordDict(), 5, "query"), context) for _ in range(2)]
+    assert '`sends = ["curve", "größen"]`' in replies[1].error.reason
+
+
+def test_a_simulation_hears_of_each_undeclared_record_once() -> None:
+    def app(message, context):
+        return Message(RecordDict({"curve": MetricRecord({"points": [0.5]})}), reply_to=message)
+
+    checked = reply_check.ReplyCheck(UndeclaredRecords.NOTE, (), is_in_image=False).around(app)
+    with structlog.testing.capture_logs() as entries:
+        for _ in range(3):
+            checked(Message(RecordDict(), 5, "query"), host.make_context(1, 5, {}, {}))
+    assert [entry["records"] for entry in entries] == [["curve"]]
