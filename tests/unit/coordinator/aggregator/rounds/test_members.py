@@ -98,6 +98,20 @@ def test_a_lost_member_stays_in_the_list_until_the_roster_omits_it() -> None:
     assert machine.nodes() == (1, 2)
 
 
+def test_a_node_that_the_app_has_never_seen_is_no_member() -> None:
+    machine = round_machines.machine_of(2, RULES)
+    machine.handle(events.NodesAsked(0, False), roster(1, 2, 3), events.NodeConnected(3, 1))
+    machine.handle(events.LinkLost(3, 2), events.NodesAsked(50, False))
+    assert machine.nodes() == (1, 2)
+
+
+def test_a_restarted_aggregator_needs_its_members_before_it_has_a_roster() -> None:
+    machine = rounds.RoundMachine("demo/hospitals", RULES, 0, resumes_in=2)
+    machine.handle(events.Resumed(roster(1, 2, 3).roster, 2, 0))
+    output = machine.handle(push("1", *ALL), reply("a", 1), reply("b", 2), reply("c", 3, ERROR))
+    assert read_end(output) == "ClientAppFailed"
+
+
 def test_a_restarted_aggregator_remembers_a_member_that_is_away() -> None:
     machine = rounds.RoundMachine("demo/hospitals", RULES, 0, resumes_in=2)
     away = events.RosterEntry(3, "edge-03", expected=False, reason="LinkLost")
@@ -136,9 +150,37 @@ def test_an_error_is_retried_before_it_ends_the_training(kind: events.Kind) -> N
     assert read_end(machine.handle(reply("e", 3, ERROR, now=9))) == "ClientAppFailed"
 
 
+@pytest.mark.parametrize(
+    ("kind", "number", "is_retried"),
+    [
+        (events.Kind.TRAIN, 1, False),
+        (events.Kind.QUERY, 1, False),
+        (events.Kind.EVALUATE, 1, True),
+        (events.Kind.TRAIN, 2, True),
+    ],
+)
+def test_a_member_that_has_not_trained_gets_no_retry_before_its_first_update(
+    kind, number, is_retried
+) -> None:
+    machine = start(dataclasses.replace(RULES, maximum_retries=1))
+    output = machine.handle(push("1", *ALL, kind=kind, round=number), reply("c", 3, ERROR))
+    assert bool(only(output, instructions.RenewMessage)) == is_retried
+
+
+def test_a_manifest_without_a_fraction_asks_for_no_spare_clusters() -> None:
+    rules = round_rules.of_spec(specs.spec(round={"graceSeconds": 5}))
+    assert (rules.minimum_fraction, rules.over_provision_fraction) == (0, 0)
+
+
 def test_another_app_that_pulls_its_replies_needs_them_all() -> None:
     output = start().handle(push("1", *ALL, waits=False), reply("a", 1), reply("b", 2), reply("c", 3, ERROR))
     assert read_end(output) == "ClientAppFailed"
+
+
+def test_an_error_that_the_app_pulls_is_not_retried() -> None:
+    machine = start(dataclasses.replace(RULES, maximum_retries=1))
+    output = machine.handle(push("1", *ALL, waits=False, round=2), reply("c", 3, ERROR))
+    assert not only(output, instructions.RenewMessage)
 
 
 def test_the_app_explains_a_query_that_every_gate_refuses() -> None:

@@ -52,6 +52,15 @@ def test_a_round_still_waits_for_such_a_client_if_it_needs_the_reply() -> None:
     assert not has_ended(machine.handle(reply("c", 1, now=4001), events.TimePassed(4099)))
 
 
+def test_a_round_waits_for_such_a_client_once_dropouts_are_no_longer_allowed() -> None:
+    rules = dataclasses.replace(RULES, quorum=1)
+    machine = waking(rules)
+    machine.handle(events.TimePassed(3710))
+    machine.handle(events.RulesChanged(dataclasses.replace(rules, needs_members=True), 3800))
+    machine.handle(push("s", ("c", 1), ("d", 2), now=4000))
+    assert not has_ended(machine.handle(reply("c", 1, now=4001), events.TimePassed(4099)))
+
+
 def list_roster(reason: str = "") -> tuple[events.RosterEntry, ...]:
     return events.RosterEntry(1, "edge-01"), events.RosterEntry(2, "edge-02", True, reason, reason and "why")
 

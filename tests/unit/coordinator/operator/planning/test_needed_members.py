@@ -73,6 +73,58 @@ def test_a_member_that_leaves_pauses_it(planned) -> None:
     assert [planned.reconcile(), planned.reconcile()] == [Stage.WAITING] * 2
 
 
+def test_a_member_that_refuses_in_the_pause_is_still_needed(planned) -> None:
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
+    assert planned.report(c=snapshot.Report("REFUSED", "PolicyDenied")) is Stage.WAITING
+    assert planned.report(c=test_round_needs.READY) is Stage.STARTING
+
+
+@pytest.mark.parametrize(
+    ("report", "stage"),
+    [
+        (snapshot.Report("REFUSED", "Halted"), Stage.WAITING),
+        (snapshot.Report("REFUSED", "PolicyDenied"), Stage.RUNNING),  # the aggregator fails the training
+        (snapshot.Report("WAITING", "Unschedulable"), Stage.RUNNING),
+    ],
+    ids=["halted", "denied", "no node"],
+)
+def test_only_a_wait_for_the_owner_pauses_it(planned, report: snapshot.Report, stage: Stage) -> None:
+    assert planned.report(c=report) is stage
+
+
+def test_a_pause_lasts_until_the_members_client_can_start(planned) -> None:
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
+    assert planned.report(c=snapshot.Report("WAITING", "Unschedulable")) is Stage.WAITING
+
+
+def test_it_pauses_for_a_member_that_has_lost_its_slot(planned) -> None:
+    planned.changes["c"] = {"wait": snapshot.SlotWait("It waits behind lab/other.", is_asked=True)}
+    assert [planned.reconcile(), planned.reconcile()] == [Stage.WAITING] * 2
+
+
+def test_a_cluster_that_never_took_part_does_not_pause_it(planned) -> None:
+    planned.names += "d"
+    assert planned.report(d=test_round_needs.CLOSED) is Stage.RUNNING
+
+
+def test_a_cluster_is_a_member_from_its_first_message() -> None:
+    planned = test_round_needs.PlannedTraining("abc", needs_members=True)
+    set_round(planned, {})
+    planned.ask("abc", number=1)
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
+
+
+def test_a_training_that_has_failed_waits_for_no_member(planned) -> None:
+    planned.reports["c"] = test_round_needs.CLOSED
+    running = planned.snap()
+    failure = final_report.Finished(succeeded=False, reason="ServerAppFailed", cause="It divided by zero.")
+    progress = dataclasses.replace(running.aggregator.progress, finished=failure)
+    ended = dataclasses.replace(
+        running, aggregator=dataclasses.replace(running.aggregator, progress=progress)
+    )
+    assert desired.plan(ended).quorum.reason != "WaitingForClusters"
+
+
 def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(planned) -> None:
     settings = scene.training(1, spec=confidential.SPEC).spec.confidential
     spec = planned.training.spec.model_copy(update={"confidential": settings})

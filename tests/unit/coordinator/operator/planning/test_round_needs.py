@@ -14,6 +14,7 @@ from coordinator.aggregator.rounds import events, instructions, machine
 from coordinator.operator.planning import desired, snapshot
 from federation.api.statuses import conditions
 from federation.api.training import read_status
+from federation.wire.messages import assignments
 
 CLOSED = snapshot.Report("WAITING", "OutsideSchedule", "Rule nights opens at 20:00.")
 READY = snapshot.Report("PREPARING")
@@ -256,6 +257,48 @@ def test_a_cluster_that_leaves_in_the_pause_fails_nothing(departure: dict[str, A
     assert training.reconcile() is desired.Stage.WAITING
     training.lower(fraction="0.5")
     assert training.reconcile() is desired.Stage.STARTING
+
+
+@pytest.mark.parametrize(("minimum", "fraction"), [(2, "1"), (3, "0")])
+@pytest.mark.parametrize("is_evaluation", [False, True])
+def test_an_expulsion_in_a_round_pauses_a_training_but_no_evaluation(
+    minimum: int, fraction: str, is_evaluation: bool
+) -> None:
+    """A model service does not wait without end."""
+    training = PlannedTraining("abc", minimum, fraction)
+    if is_evaluation:
+        model = assignments.EvaluatedModel("service", "hospitals", "1")
+        training.training = dataclasses.replace(training.training, evaluates=model)
+    training.ask("abc")
+    training.write()
+    training.changes["b"] = {"acceptance": "Expelled"}
+    assert (training.reconcile() is desired.Stage.WAITING) != is_evaluation
+
+
+def test_an_expulsion_that_leaves_the_minimum_pauses_nothing() -> None:
+    training = PlannedTraining("abc")
+    training.ask("abc")
+    training.write()
+    training.changes["b"] = {"acceptance": "Expelled"}
+    assert training.reconcile() is desired.Stage.RUNNING
+
+
+@pytest.mark.parametrize(("minimum", "fraction"), [(2, "1"), (3, "0")])
+def test_a_needed_cluster_that_has_lost_its_slot_pauses_the_training(minimum: int, fraction: str) -> None:
+    training = PlannedTraining("abc", minimum, fraction)
+    if fraction == "1":
+        training.ask("abc")
+    training.write()
+    training.changes["b"] = {"wait": snapshot.SlotWait("It waits behind lab/other.", is_asked=True)}
+    assert training.reconcile() is desired.Stage.WAITING
+
+
+def test_a_round_that_a_denial_has_lost_does_not_pause_for_another_cluster() -> None:
+    training = PlannedTraining("abcd", fraction="1")
+    training.ask("abcd")
+    training.write()
+    assert training.report(a=snapshot.Report("REFUSED", "PolicyDenied"), b=CLOSED) is desired.Stage.RUNNING
+    assert training.failed
 
 
 def test_an_owner_who_refuses_in_the_pause_fails_nothing() -> None:
