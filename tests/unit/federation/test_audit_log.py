@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ed25519
 
 from edge_agent.audit import verification, writer
 from federation.audit import events, files
-from tests.fakes import system_calls
+from tests.fakes import power, system_calls
 
 SENT = events.Event(
     events.Kind.SENT,
@@ -164,6 +164,14 @@ def test_a_line_torn_by_a_crash_is_no_damage_and_its_removal_is_recorded(tmp_pat
     assert findings(tmp_path) == []
 
 
+def test_a_line_that_lacks_only_its_line_break_is_kept(tmp_path):
+    write(tmp_path, 1)
+    (line,) = lines_of(tmp_path)
+    segments(tmp_path)[0].write_bytes(line[:-1])
+    write(tmp_path, 1)
+    assert (lines_of(tmp_path)[:-1], findings(tmp_path)) == ([line], [])
+
+
 def position_of(state: pathlib.Path, sequence: int) -> events.Position:
     entries = map(events.from_line, lines_of(state))
     return next(entry.position for entry in entries if entry.position.sequence == sequence)
@@ -200,6 +208,43 @@ def test_the_next_line_accounts_for_a_removal_that_was_interrupted(tmp_path, mon
             writer.AuditLog(tmp_path, "zurich").remove_archived(archived)
     (writer.AuditLog(tmp_path, "zurich") if is_restarted else gate).append(SENT)
     assert (segments(tmp_path)[0].stem, findings(tmp_path)) == ("000000000003", [])
+
+
+def test_nothing_is_removed_for_an_archive_that_is_ahead_of_the_log(tmp_path):
+    write(tmp_path, 4, segment_bytes=3_000)
+    before = lines_of(tmp_path)
+    with pytest.raises(writer.AuditError, match="does not contain the archive's line 5"):
+        writer.AuditLog(tmp_path, "zurich").remove_archived(events.Position(5, "0" * 64))
+    assert lines_of(tmp_path) == before
+
+
+def test_a_removal_records_itself_and_the_torn_line_that_it_has_cut_off(tmp_path):
+    write(tmp_path, 3, segment_bytes=3_000)
+    archived, newest = position_of(tmp_path, 3), segments(tmp_path)[-1]
+    newest.write_bytes(newest.read_bytes() + b'{"torn')
+    writer.AuditLog(tmp_path, "zurich").remove_archived(archived)
+    _, repair, removal = (events.from_line(line).event for line in lines_of(tmp_path))
+    assert "removed 6 bytes" in repair.message
+    assert (removal.kind, removal.reason) == ("Repaired", "Archived") and "before 3" in removal.message
+
+
+@pytest.mark.linux
+def test_a_power_failure_during_a_removal_does_not_look_like_lost_lines(tmp_path):
+    disk = power.Disk(tmp_path)
+    with pytest.MonkeyPatch.context() as patch:
+        disk.intercept_syncs(patch)
+        gate = writer.AuditLog(disk.root, "zurich", segment_bytes=3_000)
+        for _ in range(5):
+            gate.append(SENT, synced=False)
+        disk.images.clear()
+        for image in tmp_path.glob("image-*"):
+            shutil.rmtree(image)
+        writer.AuditLog(disk.root, "zurich").remove_archived(position_of(disk.root, 5))
+        disk.acknowledge(1)
+    for image, is_finished in disk.images:
+        assert not is_finished or events.from_line(lines_of(image)[-1]).event.reason == "Archived"
+        write(image, 1)
+        assert findings(image) == [], image
 
 
 def test_a_write_without_room_fails_and_leaves_the_log_whole(tmp_path):

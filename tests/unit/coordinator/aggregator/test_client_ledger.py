@@ -356,3 +356,18 @@ def test_the_state_after_the_last_attempt_at_a_message_counts(hub: Aggregators) 
     second = hub.train(first)
     assert hub.reply(f"{second}.0a1b", first, first) == []
     assert hub.reply(hub.send(), first, first) == []
+
+
+def test_reset_variables_are_reported_once_and_survive_a_restart(hub: Aggregators) -> None:
+    assert hub.ledger.note_reset_variables(NODE, "zurich", ["best_loss"])
+    hub.restart()
+    assert hub.ledger.list_reset_variables() == {"zurich": ["best_loss"]}
+    assert not hub.ledger.note_reset_variables(NODE, "zurich", ["best_loss"])
+    assert hub.ledger.note_reset_variables(NODE, "zurich", ["patience"])
+
+
+def test_an_evaluation_with_state_is_reported_once_and_survives_a_restart(hub: Aggregators) -> None:
+    assert hub.ledger.note_evaluation_with_state(NODE, "zurich")
+    hub.restart()
+    assert hub.ledger.list_evaluated_with_state() == ["zurich"]
+    assert not hub.ledger.note_evaluation_with_state(NODE, "zurich")

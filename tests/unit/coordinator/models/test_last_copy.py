@@ -4,6 +4,7 @@ import pytest
 
 from coordinator.models import last_copy
 from federation.api import training
+from tests.fakes import confidential
 
 SPEC = {"app": {"source": {"path": "app"}}, "dataset": "rows"}
 KEEPS_BEST = {"model": {"keep": {"metric": "loss", "mode": "Min"}}}
@@ -42,3 +43,35 @@ def test_the_unstored_rounds_are_the_finished_ones_after_the_stored_model() -> N
     model = {"uri": "s3://models/team/base/2", "sha256": "5b" * 32, "round": 2}
     status = training.read_status({"phase": "Failed", "round": {"current": 6}, "model": model})
     assert last_copy.list_unstored_rounds(spec, status) == range(3, 6)
+
+
+def test_the_rounds_that_a_deletion_loses_are_named() -> None:
+    names = [last_copy.name_rounds(range(3, end)) for end in (4, 5)]
+    assert names == ["round 3", "rounds 3 to 4"]
+
+
+def with_condition(phase: str, kind: str, status: str, reason: str) -> dict:
+    return {"phase": phase, "conditions": [{"type": kind, "status": status, "reason": reason}]}
+
+
+@pytest.mark.parametrize(
+    ("status", "stores", "stores_if_confidential"),
+    [
+        ({"phase": "Running"}, True, True),
+        ({"phase": "Suspended"}, True, False),
+        ({"phase": "Waiting"}, True, False),
+        (with_condition("Running", "Running", "False", "AggregatorLost"), True, False),
+        (with_condition("Running", "Running", "False", "StorageFull"), False, False),
+        (with_condition("Waiting", "Running", "False", "JournalDamaged"), False, False),
+        (with_condition("Waiting", "Accepted", "False", "InvalidSpec"), False, False),
+        ({"phase": "Failed"}, False, False),
+    ],
+)
+def test_a_stop_stores_the_model_only_if_an_aggregator_can_read_the_journal(
+    status: dict, stores: bool, stores_if_confidential: bool
+) -> None:
+    for spec, expected in ((SPEC, stores), (SPEC | confidential.SPEC, stores_if_confidential)):
+        assert (
+            last_copy.stores_model_at_stop(training.read_spec(spec)[0], training.read_status(status))
+            is expected
+        )

@@ -57,3 +57,10 @@ def test_a_loss_stops_all_later_replies_until_the_training_accepts_it(tmp_path: 
     assert answer(tmp_path, "t-4-a", "", "t-4-a")
     open_spool(tmp_path, stops=True)
     assert answer(tmp_path, "t-6-a", "t-4-a", "t-6-a")
+
+
+def test_a_reply_without_a_mark_neither_is_a_loss_nor_hides_one(tmp_path: Path) -> None:
+    assert answer(tmp_path, "t-2-a", "", "t-2-a")
+    state_watch.note_reply(open_spool(tmp_path, stops=True), pb.MessageHeader(message_id="t-4-a.reply"))
+    state_watch.check(open_spool(tmp_path))
+    assert not answer(tmp_path, "t-6-a", "", "t-6-a")

@@ -312,6 +312,38 @@ def test_many_small_files_of_the_load_do_not_cost_the_state_its_copy(tmp_path: P
     assert script.files.obstacle == ""
 
 
+@pytest.mark.usefixtures("small_limit")
+def test_the_copies_of_a_load_fill_their_limit_and_no_more(tmp_path: Path) -> None:
+    script = Script(tmp_path, "for name in 'abc': pathlib.Path(name).write_text(name * 25_000)")
+    (script.directory / "client.py").unlink()
+    script.start()
+    assert sum(path.stat().st_size for path in tmp_path.rglob("copies/*")) == 50_000
+
+
+@pytest.mark.usefixtures("small_limit")
+def test_the_newest_checkpoint_has_a_copy_when_not_all_fit(tmp_path: Path) -> None:
+    script = Script(tmp_path, FOLDER)
+    script.start()
+    for number in range(1, 4):
+        write = f"pathlib.Path('{number}.pt').write_text('{number}' * 30_000)"
+        script.answer(f"{write}; os.utime('{number}.pt', ({number}, {number}))")
+    script.answer("os.remove('3.pt')", is_killed=True)
+    script.start()
+    assert ((script.directory / "3.pt").read_text(), script.files.lost) == ("3" * 30_000, [])
+
+
+@pytest.mark.usefixtures("small_limit")
+def test_a_file_that_messages_change_keeps_its_copy_when_a_later_load_adds_smaller_ones(tmp_path) -> None:
+    script = Script(tmp_path, "if not isfile('state.pt'): pathlib.Path('state.pt').write_text('0' * 30_000)")
+    script.start()
+    script.answer("pathlib.Path('state.pt').write_text('1' * 30_000)")
+    script.code += "\npathlib.Path('rows.csv').write_text('x' * 25_000)"
+    script.start()
+    script.start()
+    assert (script.directory / "state.pt").read_text() == "1" * 30_000
+    assert script.files.is_rewound and not script.files.obstacle
+
+
 def test_an_interrupted_change_of_a_hard_link_is_reported_and_keeps_the_link(tmp_path: Path) -> None:
     script = Script(tmp_path, "if not isfile('a'): open('a', 'w').close(); os.link('a', 'b')")
     script.start()
@@ -373,6 +405,23 @@ def test_another_attempt_begins_with_the_files_before_the_failed_one_once(tmp_pa
     assert (script.train(2), script.files.lost) == (first, [])
     script.state = copy_state(before)
     assert script.train(2) != first and script.files.lost
+
+
+def test_a_successful_second_attempt_is_no_loss(tmp_path: Path) -> None:
+    script = Script(tmp_path)
+    script.start()
+    before = copy_state(script.state)
+    script.train(1)
+    script.state = before
+    script.train(1)
+    script.train(2)
+    assert script.files.lost == []
+
+
+def test_a_first_load_does_not_count_as_repeated(tmp_path: Path) -> None:
+    script = Script(tmp_path)
+    script.start()
+    assert not script.files.has_repeated_load
 
 
 def test_a_training_that_starts_over_gets_the_files_of_the_load(tmp_path: Path) -> None:

@@ -549,6 +549,20 @@ def test_a_kill_during_the_wait_finds_the_last_commit_whichever_sync_has_failed(
         after.close()
 
 
+def test_a_client_frees_its_needless_files_before_it_waits_for_room(directory: Path, monkeypatch) -> None:
+    monkeypatch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)  # nothing is removed in the background
+    disk = Disk()
+    opened = Opened(directory, sync=disk.sync)
+    opened.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    opened.keep.on_confirmed(outbox.reply_id("t-1-5"))
+    disk.full = True
+    with pytest.raises(saved_state.NoRoomError):
+        opened.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
+    remaining = names(directory)
+    opened.close()
+    assert remaining == ["commit", "state"]
+
+
 def test_a_later_state_makes_up_for_one_that_could_not_be_encoded(directory: Path) -> None:
     first = Opened(directory)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
