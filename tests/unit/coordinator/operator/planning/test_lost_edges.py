@@ -87,3 +87,30 @@ def test_a_training_that_can_do_without_the_edge_continues() -> None:
 def test_a_simulation_leaves_the_loss_to_its_aggregator() -> None:
     simulated = dataclasses.replace(away_for(250), limits=snapshot.GracePeriods(300))
     assert desired.plan(simulated).stage is desired.Stage.RUNNING
+
+
+def test_a_simulation_does_not_pause_after_the_grace_period_either() -> None:
+    lost = away_for(400)
+    progress = dataclasses.replace(lost.aggregator.progress, clusters={"a": ClusterProgress("Training")})
+    aggregator = dataclasses.replace(lost.aggregator, progress=progress)
+    simulated = dataclasses.replace(lost, aggregator=aggregator, limits=snapshot.GracePeriods(300))
+    assert desired.plan(simulated).stage is desired.Stage.RUNNING
+
+
+BLOCKED = [{"type": "Blocked", "status": "True", "reason": "QuorumLost"}]
+
+
+@pytest.mark.parametrize(
+    ("status", "can_start"),
+    [
+        ({"phase": "Running"}, True),
+        ({"phase": "Waiting", "conditions": BLOCKED}, True),
+        ({"phase": "Waiting"}, False),
+    ],
+    ids=["running", "blocked", "waiting"],
+)
+def test_only_a_training_whose_aggregator_should_run_counts_on_a_broken_link(
+    status: dict, can_start: bool
+) -> None:
+    snap = dataclasses.replace(away_for(5), training=scene.training(status=status))
+    assert desired.plan(snap).quorum.can_start == can_start

@@ -45,6 +45,14 @@ def test_it_pauses_until_the_member_is_back(planned, name: str) -> None:
     assert planned.report(**{name: test_round_needs.READY}) is not Stage.WAITING
 
 
+@pytest.mark.parametrize("minimum", [2, 3])
+def test_the_quorum_is_reached_until_a_member_waits(planned, minimum: int) -> None:
+    set_round(planned, {}, minimum=minimum)
+    assert desired.plan(planned.snap()).quorum.is_reached
+    planned.reports["c"] = test_round_needs.CLOSED
+    assert "needs every cluster that has taken part" in desired.plan(planned.snap()).quorum.message
+
+
 def test_the_advised_fraction_ends_the_pause(planned) -> None:
     assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
     assert "set spec.round.minimumFraction" in desired.plan(planned.snap()).quorum.message
@@ -114,15 +122,22 @@ def test_a_cluster_is_a_member_from_its_first_message() -> None:
     assert planned.report(c=test_round_needs.CLOSED) is Stage.WAITING
 
 
-def test_a_training_that_has_failed_waits_for_no_member(planned) -> None:
+@pytest.mark.parametrize(("reason", "waits"), [("ServerAppFailed", False), ("SuspendRequested", True)])
+def test_an_aggregator_that_has_ended_needs_its_members_only_after_a_pause(planned, reason, waits) -> None:
     planned.reports["c"] = test_round_needs.CLOSED
     running = planned.snap()
-    failure = final_report.Finished(succeeded=False, reason="ServerAppFailed", cause="It divided by zero.")
-    progress = dataclasses.replace(running.aggregator.progress, finished=failure)
+    progress = dataclasses.replace(running.aggregator.progress, finished=final_report.build(reason, "Ended."))
     ended = dataclasses.replace(
         running, aggregator=dataclasses.replace(running.aggregator, progress=progress)
     )
-    assert desired.plan(ended).quorum.reason != "WaitingForClusters"
+    assert desired.plan(ended).quorum.must_pause == waits
+
+
+def test_a_pause_does_not_hide_that_the_aggregator_has_crashed_for_good(planned) -> None:
+    planned.reports["c"] = test_round_needs.CLOSED
+    running = planned.snap()
+    aggregator = dataclasses.replace(running.aggregator, exit=snapshot.Exit("exit status 1"))
+    assert not desired.plan(dataclasses.replace(running, aggregator=aggregator)).quorum.must_pause
 
 
 def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(planned) -> None:

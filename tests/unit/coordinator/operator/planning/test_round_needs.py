@@ -293,6 +293,28 @@ def test_a_needed_cluster_that_has_lost_its_slot_pauses_the_training(minimum: in
     assert training.reconcile() is desired.Stage.WAITING
 
 
+@pytest.mark.parametrize(("cause", "pauses"), [("denial", False), ("edit", True), ("expulsion", True)])
+def test_too_few_clusters_pause_a_training_only_after_a_users_decision(cause: str, pauses: bool) -> None:
+    """Three are required, and a has refused. Refusals alone are left to the aggregator."""
+    training = PlannedTraining("abcd", minimum=3)
+    training.report(a=snapshot.Report("REFUSED", "PolicyDenied"))
+    if cause == "denial":
+        training.reports["b"] = training.reports["a"]
+    elif cause == "edit":
+        training.lower(minimum=4)
+        training.training = dataclasses.replace(training.training, generation=4)
+    else:
+        training.changes["b"] = {"acceptance": "Expelled"}
+    assert desired.plan(training.snap()).quorum.must_pause == pauses
+
+
+def test_a_round_counts_on_a_client_that_waits_for_a_node() -> None:
+    training = PlannedTraining("abcd", fraction="0.75")
+    training.ask("abcd")
+    training.write()
+    assert training.report(a=snapshot.Report("WAITING", "Unschedulable"), b=CLOSED) is desired.Stage.RUNNING
+
+
 def test_a_round_that_a_denial_has_lost_does_not_pause_for_another_cluster() -> None:
     training = PlannedTraining("abcd", fraction="1")
     training.ask("abcd")
