@@ -188,6 +188,11 @@ def test_the_app_explains_a_query_that_every_gate_refuses() -> None:
     assert read_end(start().handle(push("1", *ALL, kind=events.Kind.QUERY), *refusals)) == "closed"
 
 
+def test_a_query_in_which_every_app_fails_ends_the_training() -> None:
+    errors = (reply(*pair, ERROR) for pair in ALL)
+    assert read_end(start().handle(push("1", *ALL, kind=events.Kind.QUERY), *errors)) == "ClientAppFailed"
+
+
 def test_fedbuff_goes_on_without_a_node() -> None:
     machine = start()
     machine.handle(push("1", ("a", 1), waits=False, is_of_fedbuff=True), reply("a", 1), events.LinkLost(3, 2))

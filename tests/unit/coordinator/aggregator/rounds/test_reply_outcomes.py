@@ -65,3 +65,10 @@ def test_a_further_reply_does_not_prolong_the_grace_period() -> None:
     output = machine.handle(events.TimePassed(12))
     assert instructions.CloseBatch("1", ("a", "b", "c"), ("d",)) in output
     assert "no reply within 10 s" in only(output, instructions.ReportCluster)[-1].message
+
+
+def test_an_error_that_a_masked_round_can_bear_is_not_retried() -> None:
+    machine = machine_of(3, dataclasses.replace(RULES, maximum_retries=1))
+    machine.handle(push("1", *ALL), *(reply(*pair) for pair in ALL))
+    machine.handle(push("2", ("d", 1), ("e", 2), ("f", 3), sender=events.Sender.MASKS))
+    assert not only(machine.handle(reply("f", 3, events.Errored(2, "OSError"))), instructions.RenewMessage)

@@ -344,6 +344,15 @@ def test_a_file_that_messages_change_keeps_its_copy_when_a_later_load_adds_small
     assert script.files.is_rewound and not script.files.obstacle
 
 
+@pytest.mark.usefixtures("small_limit")
+def test_a_folder_of_data_does_not_cost_the_state_in_another_folder_its_copy(tmp_path: Path) -> None:
+    load = "os.mkdir('images'); os.mkdir('models'); pathlib.Path('models/a.npy').write_text('x' * 8_000)\n"
+    script = Script(tmp_path, f"{load}for number in range(40): open(f'images/{{number}}.npy', 'w').close()")
+    script.start()
+    script.answer("pathlib.Path('models/a.npy').write_text('y' * 8_000)")
+    assert script.files.obstacle == ""
+
+
 def test_an_interrupted_change_of_a_hard_link_is_reported_and_keeps_the_link(tmp_path: Path) -> None:
     script = Script(tmp_path, "if not isfile('a'): open('a', 'w').close(); os.link('a', 'b')")
     script.start()
