@@ -275,7 +275,9 @@ def has_repeatable_load(directory: pathlib.Path, shape: str) -> bool:
     for _ in range(2):
         with contextlib.chdir(directory):
             exec(f"{IMPORTS}{shape}", {})
-        trees.append({path: path.read_bytes() for path in directory.rglob("*") if path.is_file()})
+        # Bytecode is not state, and it contains the second in which its source was written.
+        files = [path for path in directory.rglob("*") if path.is_file() and path.suffix != ".pyc"]
+        trees.append({path: path.read_bytes() for path in files})
     return trees[0] == trees[1]
 
 
