@@ -130,7 +130,8 @@ def test_an_aggregator_that_has_ended_needs_its_members_only_after_a_pause(plann
     ended = dataclasses.replace(
         running, aggregator=dataclasses.replace(running.aggregator, progress=progress)
     )
-    assert desired.plan(ended).quorum.must_pause == waits
+    quorum = desired.plan(ended).quorum
+    assert (quorum.must_pause, quorum.reason == "WaitingForClusters") == (waits, waits)
 
 
 def test_a_pause_does_not_hide_that_the_aggregator_has_crashed_for_good(planned) -> None:
@@ -138,6 +139,25 @@ def test_a_pause_does_not_hide_that_the_aggregator_has_crashed_for_good(planned)
     running = planned.snap()
     aggregator = dataclasses.replace(running.aggregator, exit=snapshot.Exit("exit status 1"))
     assert not desired.plan(dataclasses.replace(running, aggregator=aggregator)).quorum.must_pause
+
+
+def test_an_app_that_runs_fedbuff_itself_has_no_members() -> None:
+    planned = test_round_needs.PlannedTraining("abc", needs_members=True)
+    set_round(planned, {})
+    planned.ask("abc", waits=False, is_of_fedbuff=True)
+    planned.answer("abc")
+    planned.write()
+    assert planned.report(c=test_round_needs.CLOSED) is Stage.RUNNING
+
+
+def test_a_confidential_training_with_dropouts_has_no_members_to_wait_for() -> None:
+    planned = test_round_needs.PlannedTraining("abc", fraction="1")
+    settings = scene.training(1, spec=confidential.SPEC).spec.confidential
+    spec = planned.training.spec.model_copy(update={"confidential": settings})
+    planned.training = dataclasses.replace(planned.training, spec=spec)
+    planned.ask("abc")
+    planned.reports["c"] = test_round_needs.CLOSED
+    assert not desired.plan(planned.snap()).quorum.awaited_members
 
 
 def test_a_confidential_training_waits_without_a_pause_and_without_a_deadline(planned) -> None:

@@ -308,6 +308,12 @@ def test_too_few_clusters_pause_a_training_only_after_a_users_decision(cause: st
     assert desired.plan(training.snap()).quorum.must_pause == pauses
 
 
+def test_refusals_in_a_training_whose_clusters_all_had_a_slot_do_not_pause_it() -> None:
+    training = PlannedTraining("abc", minimum=3)
+    training.reports["a"] = snapshot.Report("REFUSED", "PolicyDenied")
+    assert not desired.plan(training.snap()).quorum.must_pause
+
+
 def test_a_round_counts_on_a_client_that_waits_for_a_node() -> None:
     training = PlannedTraining("abcd", fraction="0.75")
     training.ask("abcd")

@@ -549,6 +549,24 @@ def test_a_kill_during_the_wait_finds_the_last_commit_whichever_sync_has_failed(
         after.close()
 
 
+def test_a_failed_commit_is_gone_from_the_disk_before_its_state_is_removed(directory: Path) -> None:
+    """Otherwise a power failure could bring the commit back without its files."""
+    failures, synced = [], []
+
+    def sync(_: int) -> None:
+        if failures and names(directory).count("commit") == 2:
+            raise failures.pop()
+        synced.append(names(directory))
+
+    opened = Opened(directory, sync=sync)
+    opened.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    opened.close()  # nothing is removed in the background
+    failures.append(OSError(errno.ENOSPC, "No space left on device"))
+    with pytest.raises(saved_state.NoRoomError):
+        opened.keep.save_answer("t-2-5", counted(2), reply("t-2-5"))
+    assert synced[-1] == ["commit", "reply", "reply", "state", "state"]
+
+
 def test_a_client_frees_its_needless_files_before_it_waits_for_room(directory: Path, monkeypatch) -> None:
     monkeypatch.setattr(saved_state, "SYNC_AFTER_SECONDS", 86_400)  # nothing is removed in the background
     disk = Disk()
