@@ -271,8 +271,16 @@ class RunProcesses:
             return False
         if seen == self.restarts["training"] < MOST_RETRIES:
             self.restarts["training"] += 1
+            self._mend_disks()
             self.edit(f"spec.retry={self.restarts['training']}")
         return self.restarts["training"] > int(self.status.get("retry", 0))
+
+    def _mend_disks(self) -> None:
+        """A user removes the cause before a retry. A disk that still fails would fail the training again."""
+        for fault in self._plan.faults:
+            if fault.kind == "point" and fault.how:
+                (mended := self._places.failpoints / "mended").write_text("0")
+                mended.replace(self._places.failpoints / fault.target)
 
     async def _start_again(self, role: str, name: str) -> None:
         if self._final.is_set():  # a hub of processes would start the training again
