@@ -155,7 +155,12 @@ def _guess_person(originals: Mapping[str, cells.Column], limits: Limits, *, must
         if is_named or (repeats_often and any(_determines(column, age) for age in ages)):
             is_second_choice = "name" in name or not may_be_person(name)  # two persons can share a name
             guesses.append((value_count, is_second_choice, name))
-    return min(guesses)[-1] if guesses else ""
+    # An alias must join the rows of an id. Beside subject_id, `visit` also determines the age of infants.
+    ids = [originals[name] for *_, name in guesses if may_be_person(name) and _repeats(originals[name])]
+    for *_, name in sorted(guesses):
+        if may_be_person(name) or not ids or any(_determines(column, originals[name]) for column in ids):
+            return name
+    return ""
 
 
 def _determines(column: cells.Column, other: cells.Column, share: float = UNIQUE_SHARE) -> bool:

@@ -324,6 +324,21 @@ def test_visits_are_found_at_a_small_site_and_under_an_unknown_name(
     assert not table.count_common(header.lower())
 
 
+@pytest.mark.parametrize(("rows_of_an_id", "expected"), [(12, ("id", 20)), (1, ("visit", 12))])
+def test_a_text_that_determines_the_age_is_no_person_if_it_crosses_an_id(
+    tmp_path: Path, rows_of_an_id: int, expected: tuple[str, int]
+) -> None:
+    rows = (f"{row // rows_of_an_id},Month {row % 12},{row % 12},{row % 2}" for row in range(240))
+    table, _ = read(tmp_path, ["id,visit,age,y", *rows])
+    assert (table.person, table.persons.count) == expected
+
+
+def test_a_text_that_determines_the_age_is_the_person_if_it_joins_an_id(tmp_path: Path) -> None:
+    rows = (f"{row // 2},N{chr(97 + row // 10)},{40 + row // 10},{row % 2}" for row in range(200))
+    table, _ = read(tmp_path, ["record_id,betreute,age,y", *rows])
+    assert (table.person, table.persons.count) == ("betreute", 20)
+
+
 def test_the_hubs_person_counts_if_it_joins_the_guessed_ones(tmp_path: Path) -> None:
     lines = ["patient_id,who,day,y", *(f"{row // 2},{row // 10},{row % 7},{row % 2}" for row in range(100))]
     assert [read(tmp_path, lines, person=name)[0].persons.count for name in ("who", "day")] == [10, 50]
