@@ -480,13 +480,22 @@ def test_value_labels_hold_at_each_site_and_keep_their_order(study, written: tup
 
 
 @pytest.mark.promise("A study's standard errors allow for the persons that its sites recognize")
-def test_the_visits_of_a_recognized_person_are_a_cluster(study) -> None:
+@pytest.mark.parametrize(
+    ("name", "others", "config"),
+    [
+        ("patient_id", {}, {}),
+        ("patient_id", {"stay": np.arange(720) // 12 * 3 + np.arange(720) % 3}, {"person": "stay"}),
+        ("child", {"user_id": np.arange(720) // 3 % 12}, {"person": "child"}),
+    ],
+    ids=["recognized", "joins the named column", "crosses the named column"],
+)
+def test_the_visits_of_a_person_are_a_cluster(study, name: str, others: dict, config: dict) -> None:
     draw = np.random.default_rng(0)
     patient = np.arange(720) // 24 * 3 + np.arange(720) % 3  # eight rows of each, at one site
     treated, outcome = patient // 3 % 2, draw.normal(size=90)[patient] + draw.normal(0, 0.2, 720)
-    sites = study_sites.tables({"patient_id": patient, "treated": treated, "pain": outcome})
+    sites = study_sites.tables({name: patient, "treated": treated, "pain": outcome} | others)
 
-    result = study(sites, formula="pain ~ treated", family="gaussian")
+    result = study(sites, formula="pain ~ treated", family="gaussian", **config)
 
     matrix = np.column_stack([np.ones(720), treated])
     bread = np.linalg.inv(matrix.T @ matrix)
@@ -494,7 +503,7 @@ def test_the_visits_of_a_recognized_person_are_a_cluster(study) -> None:
     by_patient = np.array([scores[patient == number].sum(axis=0) for number in range(90)])
     variances = np.diag(bread @ by_patient.T @ by_patient @ bread) * 90 / 89 * 719 / 718
     assert study_sites.numbers(result, 1) == pytest.approx(np.sqrt(variances), rel=1e-5)
-    assert "with the rows of each patient_id as a cluster" in json.dumps(result)
+    assert f"with the rows of each {name} as a cluster" in json.dumps(result)
 
 
 @pytest.mark.parametrize("node_config", [{}, {"withholds": "query"}], ids=["summaries", "no summaries"])

@@ -13,6 +13,7 @@ import numpy.typing as npt
 from federation.tables import cohorts, plans, reading
 from federation.tables.cells import Indices
 from federation.tables.disclosure import studies, study_plans
+from federation.tables.disclosure.persons import find_pairs
 from federation.tables.disclosure.studies import Reason, Refusal
 from federation.tables.formulas import Factor, Formula
 from federation.tables.settings import Settings
@@ -112,17 +113,20 @@ class Site:
 
     def _find_clusters(self, table: reading.Table) -> Indices | None:
         """Return each row's person for the robust errors; None for ordinary errors."""
-        return self.number_persons(table) if self._is_robust else None
+        return self.find_persons(table)[1] if self._is_robust else None
 
-    def number_persons(self, table: reading.Table) -> Indices:
-        """Return each row's person: by the column of the settings, or the site's if that joins more rows."""
-        choices = []
-        for places in (table[self.settings.person].category_indices(), table.person_keys):
-            if places is not None:
-                # A row without a value is a person of its own. The keys of the others begin after these.
-                keys = np.where(places > 0, len(table) + places, np.arange(len(table)))
-                choices.append(np.unique(keys, return_inverse=True)[1])
-        return min(choices, key=lambda persons: persons.max(initial=0))
+    def find_persons(self, table: reading.Table) -> tuple[str, Indices]:
+        """Return the column that says who a person is, and each row's person.
+
+        That is the column of the settings, unless the site's joins its values, as a patient joins stays.
+        """
+        named, of_site = _number_groups(table[self.settings.person].category_indices()), table.person_keys
+        count = named.max(initial=0) + 1
+        if of_site is not None and len(find_pairs(named, of_site)[0]) == count:
+            joined = _number_groups(of_site)
+            if joined.max() + 1 < count:
+                return table.person, joined
+        return self.settings.person, named
 
     def find_gap_code(self) -> list[str]:
         """Return `PLACE CODE` for the first of the plan's columns that has a code such as -999, if any."""
@@ -131,6 +135,12 @@ class Site:
             if is_checked and name in self.table.columns and (code := self.check.summarize(name).gap_code):
                 return [f"{place} {code:.15g}"]
         return []
+
+
+def _number_groups(places: Indices) -> Indices:
+    """Return the same number for rows with the same place. A row without a value is a person of its own."""
+    keys = np.where(places > 0, len(places) + places, np.arange(len(places)))
+    return np.unique(keys, return_inverse=True)[1]
 
 
 def list_level_columns(plan: plans.Plan) -> set[str]:

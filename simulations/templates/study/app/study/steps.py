@@ -50,7 +50,8 @@ def describe_kinds(site: Site, question: Question) -> Sums:
         [key in cohort.matched, _lacks(cohort, key), len(cohort.codes.get(key[0], ())) > 1]
         for key in sorted(plan.comparisons)
     ]
-    has_visits = len(np.unique(site.number_persons(site.table))) < len(site.table)
+    person, persons = site.find_persons(site.table)
+    has_visits = len(np.unique(persons)) < len(site.table)
     gap_code = site.find_gap_code() if question["checks-codes"] else []
     return {
         "texts": [site.has_texts(factor) for factor in plan.factors],
@@ -70,7 +71,7 @@ def describe_kinds(site: Site, question: Question) -> Sums:
             table.persons.minimum < limits.MINIMUM_PERSONS,
             any(table.codebooks.get(name) for name in plan.columns),
         ],
-        "person": exact_sums.text_cells([table.person[:_PERSON_CHARACTERS]] if has_visits else [], 0),
+        "person": exact_sums.text_cells([person[:_PERSON_CHARACTERS]] if has_visits else [], 0),
         "gap-code": exact_sums.text_cells(gap_code, 0),
     }
 
