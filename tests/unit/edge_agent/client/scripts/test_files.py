@@ -124,6 +124,24 @@ def test_a_load_that_leaves_other_files_is_a_loss(tmp_path: Path, beginning: str
     assert script.files.lost == ([] if is_repeated else ["the file rows.csv (each start changes it)"])
 
 
+@pytest.mark.usefixtures("small_limit")
+@pytest.mark.parametrize(
+    "beginning",
+    [
+        "with open('rows.csv', 'a') as table: table.write('x' * 60_000)",
+        "os.remove('rows.csv') if isfile('rows.csv') else open('rows.csv', 'w').close()",
+        "log, rows = open('rows.csv', 'a'), open('rows.csv'); print('1,2', file=log, flush=True)",
+    ],
+    ids=["too large for a copy", "removed", "a log that the script reads"],
+)
+def test_a_load_is_not_repeated_if_it_changes_an_unusual_file(tmp_path: Path, beginning: str) -> None:
+    script = Script(tmp_path, beginning)
+    for _ in range(2):
+        script.start()
+        script.answer("'log' in globals() and (log.close(), rows.close())")
+    assert not script.files.has_repeated_load and "rows.csv" in script.files.lost[0]
+
+
 CHANGES = {
     "a removal": "os.remove('state/n.txt')",
     "a removed folder": "shutil.rmtree('state')",

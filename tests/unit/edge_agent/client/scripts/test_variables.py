@@ -63,6 +63,23 @@ def test_no_variable_brings_rows_back_after_a_reload() -> None:
     assert outcomes[1:] == [(True, ["bob", "ada"]), (False, ["ada", "bob"])]
 
 
+def list_reports(step: Callable[[Any], None], *states: RecordDict, data_revision: int = 0) -> list[bool]:
+    """Let one process answer from each state. Return for each report whether it says that work was lost."""
+    client, reports = Client(), []
+    variables = script_state.ScriptState(client, lambda name: name == __name__, data_revision)
+    app = variables.around(lambda *_: step(client), reports.append)
+    for state in states:
+        app(None, host.make_context(1, 2, {}, {}, state))  # type: ignore[arg-type]
+    return reports
+
+
+def test_a_training_that_starts_over_in_one_process_is_lost_work_but_a_reload_is_not() -> None:
+    state = RecordDict()
+    assert list_reports(train, state, state) == []
+    assert list_reports(train, state, data_revision=1) == [False]
+    assert list_reports(train, RecordDict(), RecordDict()) == [True]
+
+
 def test_what_cannot_be_kept_is_named_and_the_rest_is_kept() -> None:
     def step(client: Any) -> None:
         train(client)

@@ -581,6 +581,17 @@ def test_a_client_frees_its_needless_files_before_it_waits_for_room(directory: P
     assert remaining == ["commit", "state"]
 
 
+def test_a_client_keeps_answering_while_its_state_cannot_be_encoded(directory: Path) -> None:
+    first, sent = Opened(directory), []
+    first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
+    for message_id in ("t-2-5", "t-3-5"):
+        first.keep.save_answer(message_id, UNENCODABLE, reply(message_id), lambda: sent.append(True))
+    first.close()
+    assert len(sent) == 2
+    with pytest.raises(saved_state.StateLostError):
+        Opened(directory)
+
+
 def test_a_later_state_makes_up_for_one_that_could_not_be_encoded(directory: Path) -> None:
     first = Opened(directory)
     first.keep.save_answer("t-1-5", counted(1), reply("t-1-5"))
