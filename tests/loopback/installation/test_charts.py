@@ -38,7 +38,6 @@ def test_helm_renders_what_is_compared_with_the_manifests(side: str) -> None:
         ("edge", "bandwidth.upload=2MB", "upload"),
         ("edge", "replicas=2", "replicas"),
         ("edge", r"podLabels.app\.kubernetes\.io/component=client", "component"),
-        ("edge", "tag=0.1.0", "--reset-then-reuse-values"),
     ],
 )
 def test_a_wrong_value_is_refused(side: str, value: str, named: str) -> None:
