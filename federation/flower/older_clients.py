@@ -19,7 +19,7 @@ from federation.wire import hanse_pb2 as pb
 
 _OLDER_NAMES: Final = {MessageType.TRAIN: "fit", MessageType.EVALUATE: "evaluate"}
 
-_STATUS_RECORDS: Final = (
+STATUS_RECORDS: Final = (
     "fitres.status",
     "evaluateres.status",
     "getparametersres.status",
@@ -71,7 +71,7 @@ def parameters_in(content: RecordDict) -> ArrayRecord:
 
 def is_status(name: str, record: object) -> bool:
     """Whether a record is the status that the older API adds to each reply."""
-    if not isinstance(record, ConfigRecord) or name not in _STATUS_RECORDS:
+    if not isinstance(record, ConfigRecord) or name not in STATUS_RECORDS:
         return False
     has_its_keys = record.keys() == {"code", "message"}
     return has_its_keys and isinstance(record["code"], int) and isinstance(record["message"], str)

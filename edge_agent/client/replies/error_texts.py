@@ -67,10 +67,18 @@ def _replace_statuses(content: RecordDict, substitute: str) -> dict[str, ConfigR
 
 
 def withhold_saved(reply: codec.OutgoingMessage, substitute: str) -> codec.OutgoingMessage:
-    """Return a reply of an earlier process without its error's text. The owner may have allowed it then."""
-    if not substitute or not reply.header.HasField("error") or substitute in reply.header.error.reason:
+    """Return a reply of an earlier process without the text of its error or status.
+
+    The owner may have allowed such texts when the reply was saved.
+    """
+    if not substitute:
         return reply
     header = pb.MessageHeader()
     header.CopyFrom(reply.header)
-    header.error.reason = f"the ClientApp failed before its client restarted {substitute}"
-    return codec.OutgoingMessage(header, reply.arrays)
+    if header.HasField("error") and substitute not in header.error.reason:
+        header.error.reason = f"the ClientApp failed before its client restarted {substitute}"
+    for record in header.records:
+        for named in record.config.entries if record.name in older_clients.STATUS_RECORDS else ():
+            if named.name == "message" and named.value.text not in _STATUSES_OF_FLOWER:
+                named.value.text = substitute
+    return reply if header == reply.header else codec.OutgoingMessage(header, reply.arrays)

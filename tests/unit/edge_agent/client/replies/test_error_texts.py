@@ -145,3 +145,18 @@ def test_a_saved_error_still_answers_its_message_with_its_code() -> None:
 def test_a_saved_reply_with_content_does_not_become_an_error() -> None:
     saved = flower_messages.to_wire(answer(lambda message: Message(RecordDict(), reply_to=message)).reply)
     assert not error_texts.withhold_saved(saved, SUBSTITUTE).header.HasField("error")
+
+
+@pytest.mark.parametrize(("text", "expected"), [(CELL, SUBSTITUTE), ("Success", "Success")])
+def test_a_saved_status_loses_the_text_that_was_allowed_earlier(text: str, expected: str) -> None:
+    content = RecordDict(
+        {
+            "fitres.status": ConfigRecord({"code": 3, "message": text}),
+            "notes": ConfigRecord({"code": 1, "message": "declared"}),
+        }
+    )
+    saved = flower_messages.to_wire(answer(lambda message: Message(content, reply_to=message), "").reply)
+    header = error_texts.withhold_saved(saved, SUBSTITUTE).header
+    sent = flower_messages.content_of(header, array_of=None)
+    assert dict(sent["fitres.status"]) == {"code": 3, "message": expected}
+    assert dict(sent["notes"]) == {"code": 1, "message": "declared"}
