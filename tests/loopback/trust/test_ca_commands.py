@@ -89,10 +89,9 @@ async def test_an_operator_rotates_and_replaces_the_ca(scene: Scene) -> None:
     leader = await scene.led_by("a")
     first_hash = leader.authority.pin
     await join(scene, leader)
-    async with scene.agent(leader):  # it greets as an earlier release does
-        printed, notes = await hanse(scene, "ca", "rotate")
-    assert f"run an older version: {scene.cluster}" in notes
-    assert "OlderRelease" in printed
+    async with scene.agent(leader):  # it is connected, but never asks for a new certificate
+        printed, _ = await hanse(scene, "ca", "rotate")
+    assert f"{scene.cluster} Renewing" in " ".join(printed.split())
     assert "under way already" in (await hanse(scene, "ca", "rotate"))[1]
 
     assert "there is no hub" in (await hanse(scene, "ca", "replace", code=2))[1]
