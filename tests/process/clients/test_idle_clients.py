@@ -179,7 +179,7 @@ def test_a_script_that_overwrites_its_state_file_is_rehearsed_and_may_stop(tmp_p
 
 @pytest.mark.full
 def test_a_script_gets_past_a_crash_with_its_marker_and_the_instruction_points_to_the_cpu(tmp_path) -> None:
-    run = simulate_script_with_a_file(tmp_path, crashes=True)
+    run = simulate_script_with_a_file(tmp_path, "--set", "spec.client.onStateLoss=Continue", crashes=True)
     assert "has reset the files of a message that was interrupted twice" in run.stderr
     assert "check the node's CPU type" in (tmp_path / "run/logs/north.log").read_text()
 

@@ -78,7 +78,7 @@ def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(t
 def test_a_client_that_hangs_takes_part_again(tmp_path: Path, options: tuple[str, ...]) -> None:
     """The ServerApp asks again after each deadline, until the edge answers."""
     edges = {"edge-1": {"behaviour": "hangs"}}
-    spec = {"clusters": {"minimum": 1}, "round": {"deadlineSeconds": 2}}
+    spec = {"clusters": {"minimum": 1}, "round": {"deadlineSeconds": 2, "minimumFraction": "0"}}
     files = federations.SimulationFiles(edges, spec, client_app=FAULTY_ONCE, server_app=ASKS_UNTIL_ANSWERED)
 
     run = running.simulate(
