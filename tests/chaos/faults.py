@@ -253,8 +253,8 @@ def visits(name: str, shape: Shape) -> int:
         return shape.rounds - 1
     if short in by_session:
         return edges
-    if short == "fact-written":  # twice at the start, and twice at the end
-        return 4
+    if short == "fact-written":  # four or five times at the start, and twice at the end
+        return 6
     if name == LARGE_PLACE:
         return edges * shape.rounds
     return batches if short in by_batch else replies if short in by_reply + by_write else 1

@@ -57,7 +57,7 @@ async def test_more_rounds_in_the_last_one(reference: dict[str, Any], tmp_path: 
 
 DEATHS = {
     "before it is acted upon": ("aggregator.batch-closed", 6),
-    "when it is written": ("aggregator.fact-written", 4),
+    "when it is written": ("aggregator.fact-written", 6),  # the start writes five facts
     "before the first message that follows": ("aggregator.batch-written", 7),
     "after more rounds": ("aggregator.batch-sent", 9),
     "after the last one": ("aggregator.app-ended", 1),
