@@ -88,7 +88,7 @@ def evaluate(message, context):
     return Message(RecordDict({"m": MetricRecord({"num-examples": 1, "total": total})}), reply_to=message)
 '''
 
-MANY, VALUES = 30, 100_000
+MANY, VALUES = 60, 100_000
 
 COUNTING = '''
 """Many versions of a model of 800 kB; writes down how large the journal is at each."""
@@ -128,7 +128,8 @@ class Counting(FedBuff):
 
 @app.main()
 def main(grid, context):
-    Counting(buffer_size=2, min_available_nodes=2).start(
+    # A snapshot needs an empty buffer. With a size of 2, that would depend on when the replies arrive.
+    Counting(buffer_size=1, min_available_nodes=2).start(
         grid=grid,
         initial_arrays=ArrayRecord({"w": Array(np.zeros(int(context.run_config["values"])))}),
         num_rounds=int(context.run_config["rounds"]),
@@ -223,5 +224,5 @@ def test_the_journal_does_not_grow_with_the_versions(tmp_path: Path) -> None:
     log = (tmp_path / "run" / "logs" / "aggregator.log").read_text()
     sizes = [(int(number), int(size)) for number, size in re.findall(r"JOURNAL (\d+) (\d+)", log)]
     assert [number for number, _ in sizes[:MANY]] == list(range(1, MANY + 1))
-    assert max(size for _, size in sizes) < 2 * MANY * VALUES * 8 * 2 / 3
+    assert max(size for _, size in sizes) < MANY * VALUES * 8 * 2 / 3
     assert len(sizes) < 1.5 * MANY, "few versions are made again"
