@@ -13,14 +13,15 @@ from typing import Any
 
 import pytest
 
-from federation.system import failpoints, forkserver
+from federation.system import failpoints, forkserver, releases
 from federation.wire import protocol
 from tests.process import counting, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.full]
 
-THIS = {"hanse": "0.1.0", "oldest": protocol.OLDEST, "newest": protocol.NEWEST}
-NEXT = {"hanse": "0.2.0", "oldest": protocol.NEWEST, "newest": protocol.NEWEST + 1}
+MAJOR, MINOR = releases.OWN_MINOR
+THIS = {"hanse": f"{MAJOR}.{MINOR}.0", "oldest": protocol.OLDEST, "newest": protocol.NEWEST}
+NEXT = {"hanse": f"{MAJOR}.{MINOR + 1}.0", "oldest": protocol.NEWEST, "newest": protocol.NEWEST + 1}
 """What follows speaks its own protocol and this one."""
 
 COORDINATOR, AGGREGATOR = "coordinator", "coordinator.aggregator"
@@ -83,7 +84,7 @@ def test_versions_next_to_each_other_train_together(
     assert starts == {COORDINATOR: 1, AGGREGATOR: 1 + replaced, AGENT: 2, CLIENT: 2}
 
 
-FAR = {"hanse": "0.3.0", "oldest": protocol.NEWEST + 1, "newest": protocol.NEWEST + 2}
+FAR = {"hanse": f"{MAJOR}.{MINOR + 2}.0", "oldest": protocol.NEWEST + 1, "newest": protocol.NEWEST + 2}
 
 
 def test_versions_too_far_apart_say_so(tmp_path: Path, start: Any) -> None:
