@@ -22,7 +22,15 @@ EXAMPLES = {f"edge-{number}": 50 * number for number in range(1, 8)}
 Starter = Callable[..., running.Run]
 
 
-def scenario(place: Path, edges: int, rounds: int, pauses: Iterable[str] = (), **changes: Any) -> Path:
+def scenario(
+    place: Path,
+    edges: int,
+    rounds: int,
+    pauses: Iterable[str] = (),
+    *,
+    has_dropouts: bool = False,
+    **changes: Any,
+) -> Path:
     run_config = {"rounds": rounds, "signals": str(place), "pauses": " ".join(pauses), "wait-for": 3}
     run_config["num-server-rounds"] = rounds
     spec = {
@@ -30,7 +38,7 @@ def scenario(place: Path, edges: int, rounds: int, pauses: Iterable[str] = (), *
         "clusters": {"minimum": 3},
         "privacy": masked.PRIVACY,
         "server": {"maximumRestarts": 10},
-    }
+    } | (federations.WITH_DROPOUTS if has_dropouts else {})
     defaults = {
         "server_app": masked.SERVER_APP,
         "client_app": masked.CLIENT_APP,
@@ -127,7 +135,7 @@ def test_a_cluster_dies_in_each_step_and_the_model_is_that_of_those_that_count(
     start: Starter, tmp_path: Path
 ) -> None:
     pauses, edges = [f"{number}-{step}" for number, step in enumerate(masked.STEPS, 1)], list(EXAMPLES)
-    directory = scenario(tmp_path, 7, 5, [*pauses, "5-Unmask", "5-End"])
+    directory = scenario(tmp_path, 7, 5, [*pauses, "5-Unmask", "5-End"], has_dropouts=True)
     grace = {patient.GRACE_VARIABLE: "2"}
     run = start("simulate", directory, "--keep", tmp_path / "results", "-o", "json", environment=grace)
     for pause, edge in zip(pauses, edges, strict=False):
@@ -163,7 +171,7 @@ def test_deaths_in_the_middle_of_steps_and_snapshots_change_no_bit(start: Starte
 def test_a_round_with_too_few_gates_left_ends_the_training_with_their_names(
     start: Starter, tmp_path: Path
 ) -> None:
-    directory = scenario(tmp_path, 3, 2, ["2-Arrivals"])
+    directory = scenario(tmp_path, 3, 2, ["2-Arrivals"], has_dropouts=True)
     run = start("simulate", directory, "-o", "json", environment={patient.GRACE_VARIABLE: "2"})
     kill_at(run, tmp_path / "2-Arrivals", "edge-3.gate", "edge-3")
     assert run.wait() == 1
@@ -226,7 +234,8 @@ def test_an_own_loop_resumes_and_is_told_what_masks_have_changed(start: Starter,
 def test_a_cluster_whose_release_has_other_arrays_is_left_out(start: Starter, tmp_path: Path) -> None:
     rule = masked.RULE | {"release": {"arrays": ["weights"], "replyIntervalSeconds": 0}}
     edges = list(EXAMPLES)[:3]
-    run = start("simulate", scenario(tmp_path, 4, 2, policies={edge: [rule] for edge in edges}), "-o", "json")
+    directory = scenario(tmp_path, 4, 2, has_dropouts=True, policies={edge: [rule] for edge in edges})
+    run = start("simulate", directory, "-o", "json")
     assert run.wait() == 0, run.diagnostics()
     assert "its arrays differ from those of most others" in run.cluster("edge-4")["message"]
     model = load_file(run.report["model"]["path"])
@@ -239,7 +248,8 @@ def test_gates_of_failed_apps_help_to_unmask_and_a_latecomer_is_no_member(
     start: Starter, tmp_path: Path
 ) -> None:
     policies = {edge: [masked.RULE] for edge in EXAMPLES} | {"edge-6": None}
-    directory, results = scenario(tmp_path, 6, 2, ["1-End", "2-End"], policies=policies), tmp_path / "results"
+    directory = scenario(tmp_path, 6, 2, ["1-End", "2-End"], has_dropouts=True, policies=policies)
+    results = tmp_path / "results"
     failing = masked.CLIENT_APP.replace(
         "    seed =", '    assert context.node_config["name"] < "edge-4"\n    seed ='
     )
@@ -265,7 +275,9 @@ def test_gates_of_failed_apps_help_to_unmask_and_a_latecomer_is_no_member(
 def test_shares_of_noise_suffice_after_a_drop_out_and_need_known_members(
     start: Starter, tmp_path: Path, are_known: bool
 ) -> None:
-    directory = scenario(tmp_path, 4, 1, ["1-View"], **({} if are_known else {"policies": {}}))
+    directory = scenario(
+        tmp_path, 4, 1, ["1-View"], has_dropouts=True, **({} if are_known else {"policies": {}})
+    )
     for edge in (directory / "edges").iterdir():
         (edge / "data" / "rows.csv").write_text("a,b\n" + "1,2\n" * 40)
         dataset = yaml.safe_load((edge / "dataset.yaml").read_text())
