@@ -78,7 +78,11 @@ class Client(NumPyClient):
 app = ClientApp(client_fn=lambda context: Client(context).to_client())
 '''
 
-SPEC = {"clusters": {"minimum": 2}, "client": {"maximumRestarts": 0}, "round": {"deadlineSeconds": 900}}
+SPEC = {
+    "clusters": {"minimum": 2},
+    "client": {"maximumRestarts": 0},
+    "round": {"deadlineSeconds": 900, "minimumFraction": "0"},  # site 3 drops out, in the simulation too
+}
 MODELS = f"{prerequisites.MOUNT}/{NAMESPACE}/{NAME}"
 
 
