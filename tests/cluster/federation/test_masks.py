@@ -77,7 +77,7 @@ def test_the_model_is_that_of_those_that_count_and_the_hub_has_no_update(
         pyproject=masked.PYPROJECT,
         run_config={"signals": "/tmp", "wait-for": 4, "pauses": " ".join(sum(pauses, ("5-End",)))},
         privacy=masked.PRIVACY,
-        round={"deadlineSeconds": 900},
+        round={"deadlineSeconds": 900, "minimumFraction": "0"},
     )
     reach(clusters, "1-Invitation")
     clusters.change(NAME, {"spec": {"clusters": {"minimum": 3}}})
