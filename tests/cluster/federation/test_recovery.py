@@ -24,7 +24,7 @@ pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
 EDGE, NAME = "tromso", "tides"
 ROUNDS = 30
-GATE_ROUND, CLIENT_ROUND, FREED_ROUND, HUB_ROUND = 2, 12, 16, 22
+GATE_ROUND, CLIENT_ROUND, HUB_ROUND = 2, 12, 22
 FULL_SECONDS = 40
 MOST_RESTARTS = 3
 CERTIFICATE_SECONDS = 60
@@ -96,7 +96,7 @@ def test_a_training_outlasts_three_full_volumes(clusters: Clusters, tmp_path: Pa
     }.items():
         (project.directory / "app" / name).write_text(text)
     project.write()
-    held_rounds = (GATE_ROUND, CLIENT_ROUND, FREED_ROUND, HUB_ROUND, ROUNDS)
+    held_rounds = (GATE_ROUND, CLIENT_ROUND, HUB_ROUND, ROUNDS)
     clusters.offer(EDGE, NAME, {f"held-{number}": True for number in held_rounds})
     clusters.train(NAME, rounds=ROUNDS, client_app=counting.CLIENT_APP, round={"deadlineSeconds": 600})
     client, starts = counting.Victim(clusters, EDGE, NAME), []
@@ -115,8 +115,9 @@ def test_a_training_outlasts_three_full_volumes(clusters: Clusters, tmp_path: Pa
     wait_in_round(CLIENT_ROUND)
     with full(clusters, EDGE, "hanse", "client-"):
         client.release()
-        wait_in_round(FREED_ROUND)
-    client.release()
+        clusters.until(NAME, lambda status: of_cluster(status, EDGE).get("reason") == "StorageFull")
+        time.sleep(FULL_SECONDS)  # in which the reply must wait for the app's state
+        assert clusters.status(NAME)["round"]["current"] == CLIENT_ROUND
     wait_in_round(HUB_ROUND)
     with full(clusters, HUB, NAMESPACE, ""):
         client.release()
