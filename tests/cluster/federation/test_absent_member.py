@@ -1,11 +1,14 @@
 """An edge is cut off for longer than the link's grace, and nobody does anything about it."""
 
+import functools
+import json
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.cluster.federation import counting, trainings
-from tests.cluster.federation.trainings import Clusters, eventually
+from tests.cluster.federation.trainings import HUB, Clusters, eventually
 from tests.process import federations, running
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
@@ -13,6 +16,19 @@ pytestmark = [pytest.mark.cluster, pytest.mark.full]
 NAME, ROUNDS = "absent-member", 4
 
 
+@pytest.fixture
+def short_link_grace(clusters: Clusters) -> Iterator[None]:
+    """Other tests on this hub cut links for minutes, and rely on the default."""
+    kubectl = functools.partial(clusters.kubectl, HUB, "-n", "hanse-system")
+    stored = json.loads(kubectl("get", "cm/hanse-coordinator", "-o", "json"))["data"]
+    trainings.shorten_link_grace(clusters)
+    yield
+    kubectl("patch", "cm/hanse-coordinator", "-p", json.dumps({"data": stored}))
+    kubectl("delete", "pods", "-l", "app.kubernetes.io/component=coordinator")
+    kubectl("rollout", "status", "deployment/hanse-coordinator")
+
+
+@pytest.mark.usefixtures("short_link_grace")
 def test_the_training_pauses_and_then_gives_the_model_of_its_simulation(
     clusters: Clusters, tmp_path: Path
 ) -> None:
@@ -22,7 +38,6 @@ def test_the_training_pauses_and_then_gives_the_model_of_its_simulation(
     )
     simulated = running.complete(tmp_path, "simulate", files.write(tmp_path / "project"), "-o", "json")
 
-    trainings.shorten_link_grace(clusters)
     absent = clusters.edges[0]
     for edge in clusters.edges:
         clusters.offer(edge, NAME, {"held-2": True} if edge == absent else {})
