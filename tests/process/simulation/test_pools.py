@@ -366,7 +366,7 @@ def test_each_good_update_counts_once_and_each_fault_is_named(tmp_path: Path, ed
     }
     app = federations.CLIENT_APP.replace("np.float32(1)", "np.float32(context.node_config['partition-id'])")
     honest = [number for number in range(edges) if number % 10 > 1]
-    spec = _spec(2, **{"fraction-evaluate": 0.0})
+    spec = _spec(2, **{"fraction-evaluate": 0.0}) | federations.WITH_DROPOUTS
     scenario = federations.SimulationFiles(originals, spec, client_app=app).write(tmp_path / "scenario")
 
     run = running.complete(tmp_path, "simulate", scenario, "--edges", edges, "--pool")
