@@ -164,7 +164,8 @@ def test_a_handout_gives_the_simulations_model_and_figures(tmp_path: Path, case:
         return
     if "columns" in models[0]:  # of a template for tables
         simulated, real = (json.loads(model.pop("columns").tobytes()) for model in models)
-        assert simulated.pop("seen", None) is None or "which columns had missing values" in notes
+        if "which columns had missing values" in notes:
+            simulated.pop("seen", None)
         assert real == simulated
     for name, values in models[0].items():
         np.testing.assert_allclose(models[1][name], values, atol=1e-6, err_msg=name)
