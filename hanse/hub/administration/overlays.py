@@ -55,6 +55,8 @@ def _compare(before: Any, after: Any, path: str, image: str) -> Iterator[str]:
             yield from _compare(before[name], after.get(name), f"{path}.{name}", image)
     elif isinstance(before, list) and isinstance(after, list):
         for index, item in enumerate(before):
+            if path.endswith(".command") and before[index - 1 : index] == ["-m"]:
+                continue  # like the image, the module belongs to the version
             if all(any(_compare(item, candidate, path, image)) for candidate in after):
                 name = item.get("name") if isinstance(item, dict) else None
                 namesake = next(
