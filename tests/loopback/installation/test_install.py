@@ -16,7 +16,7 @@ from federation.system.version import VERSION
 from hanse.edge.membership import installed, joining
 from hanse.hub.administration import hub_manifests
 from hanse.installation import image_tags
-from tests.fakes import controlplane, kubectl, terminal
+from tests.fakes import controlplane, earlier_releases, kubectl, terminal
 from tests.fakes.waiting import until
 from tools import container_images
 
@@ -194,6 +194,21 @@ def test_it_refuses_to_drop_the_settings_of_an_overlay(cluster: terminal.Termina
         refused.exit_code == 2 and "containers[coordinator].env[HANSE_AGGREGATOR_IMAGES])" in refused.stderr
     )
     assert cluster.get("Deployment", *COORDINATOR) == before
+
+
+def test_it_upgrades_the_plain_manifests_of_the_version_before(
+    cluster: terminal.Terminal, tmp_path: Path
+) -> None:
+    previous = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path, "manifests", "crds")
+    for directory in ("setup", "loadbalancer"):
+        source = previous / "manifests" / "hub" / directory
+        applied = kubectl.run("apply", "--server-side", "-k", str(source), kubeconfig=cluster.kubeconfig)
+        assert applied.returncode == 0, applied.stderr
+
+    upgraded = install(cluster, "--registry", "own.example/hanse")
+
+    pod = cluster.get("Deployment", *COORDINATOR)["spec"]["template"]["spec"]
+    assert pod["initContainers"][0]["image"] == f"own.example/hanse/coordinator:{VERSION}", upgraded.stderr
 
 
 def test_images_for_another_architecture_are_refused_and_corrected_ones_arrive(
