@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import tempfile
 import time
@@ -44,12 +43,12 @@ def run(root: Path, name: str, command: Sequence[str], tests: Sequence[str] = ()
         tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as scratch,
         (root / log_path).open("w") as log,
     ):
-        report, variables = Path(scratch, "report.xml"), dict(os.environ)
+        report = Path(scratch, "report.xml")
         if tests:
             Path(scratch).chmod(0o755)  # some tests run programs as other users
-            command = [*command, f"--junitxml={report}", *tests]
-            variables["PYTEST_DEBUG_TEMPROOT"] = scratch
-        with subprocess.Popen(command, cwd=root, env=variables, stdout=log, stderr=log) as process:
+            # The path is short, because tests put sockets below it.
+            command = [*command, f"--junitxml={report}", f"--basetemp={scratch}/tests", *tests]
+        with subprocess.Popen(command, cwd=root, stdout=log, stderr=log) as process:
             try:
                 process.wait()
             finally:
