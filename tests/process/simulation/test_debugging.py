@@ -106,7 +106,9 @@ def test_both_apps_stop_in_the_terminal(tmp_path: Path) -> None:
             assert f"{name}.client | training at {name}" in seen
             assert "client_app.py" in terminal.read_until(PROMPT)
             assert f"'{name}'" in terminal.ask("p name")
-            assert "-> " in terminal.ask("n")  # the step stays with this edge, although the other waits
+            step = terminal.ask("n")
+            assert "-> " in step  # the step stays with this edge, although the other waits
+            seen += step  # it also shows what a slower edge has printed meanwhile
             assert name.upper() in terminal.ask("print(name.upper())")
             terminal.type("c")
         assert sorted(stopped) == ["edge-1", "edge-2"]
