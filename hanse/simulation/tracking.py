@@ -96,7 +96,7 @@ def finish(session: Session, results: Path, url: str, *, more_follow: bool = Fal
         again = suggestions.command("track", shlex.quote(earlier_runs.shown(results)), *target)
         return {"url": "", "message": f"{str(error).rstrip('.')}. To log the run later: {again}"}
     finally:
-        if not (logged and more_follow):
+        if logged is None or not more_follow:
             tracker_process.close_idle()
     return {"url": logged.url, "message": logged.note}
 

@@ -246,10 +246,11 @@ class _DecodedBatches:
     def __iter__(self) -> Iterator[Any]:
         from arro3.core import DataType, RecordBatch
 
-        kinds = [kind.value_type if DataType.is_dictionary(kind) else kind for kind in self.schema.types]
+        types: Any = DataType  # mypy would take its predicates for true of any value
+        kinds = [kind.value_type if types.is_dictionary(kind) else kind for kind in self.schema.types]
         for batch in self.plain:
             columns = [
-                column if DataType.is_nested(kind) else column.cast(kind)
+                column if types.is_nested(kind) else column.cast(kind)
                 for column, kind in zip(batch.columns, kinds, strict=True)
             ]
             yield RecordBatch.from_arrays(columns, names=self.schema.names)
