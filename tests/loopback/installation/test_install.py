@@ -196,6 +196,19 @@ def test_it_refuses_to_drop_the_settings_of_an_overlay(cluster: terminal.Termina
     assert cluster.get("Deployment", *COORDINATOR) == before
 
 
+def test_it_refuses_to_drop_a_changed_argument(cluster: terminal.Terminal) -> None:
+    argument = {"op": "replace", "path": "/spec/template/spec/initContainers/0/command/4", "value": "/own"}
+    patch = ("deployment/hanse-coordinator", "-n", NAMESPACE, "--type=json", "-p", json.dumps([argument]))
+    for words in (
+        ("apply", "--server-side", "-k", str(HUB / "setup")),
+        ("apply", "--server-side", "-k", str(HUB / "loadbalancer")),
+        ("patch", *patch),
+    ):
+        assert kubectl.run(*words, kubeconfig=cluster.kubeconfig).returncode == 0
+    refused = install(cluster, "--registry", "own.example/hanse")
+    assert refused.exit_code == 2 and "initContainers[door-configuration].command[4]" in refused.stderr
+
+
 def test_it_upgrades_the_plain_manifests_of_the_version_before(
     cluster: terminal.Terminal, tmp_path: Path
 ) -> None:
