@@ -112,8 +112,8 @@ def test_a_training_outlasts_an_edge_its_aggregator_its_store_and_its_failure(
 ) -> None:
     first, second, third = clusters.edges[:3]
     expected_sha256 = simulate(tmp_path / NAME, (first, second, third))
-    for site, (edge, held) in enumerate({first: range(3, 7), second: (), third: (2,)}.items(), 1):
-        node_config = projects.NODE_CONFIG | {f"held-{number}": True for number in held}
+    for site, (edge, held_rounds) in enumerate({first: range(3, 7), second: (), third: (2,)}.items(), 1):
+        node_config = projects.NODE_CONFIG | {f"held-{number}": True for number in held_rounds}
         clusters.offer(edge, NAME, node_config, files={"data.csv": str(site)})
     clusters.train(NAME, rounds=ROUNDS, client_app=CLIENT_APP, server_app=SERVER_APP, **SPEC)
 

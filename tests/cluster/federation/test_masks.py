@@ -66,7 +66,7 @@ def test_the_model_is_that_of_those_that_count_and_the_hub_has_no_update(
         clusters.kubectl(edge, "patch", "edgedataset", NAME, "-n", "hanse", "--type=merge", "-p", declared)
         keys[edge] = asyncio.run(federation.Federation(bare, print).gate_key(edge))
     for edge in EXAMPLES:
-        entries = (f"--from-literal={other}={key}" for other, key in keys.items() if other != edge)
+        entries = (f"--from-literal={member}={key}" for member, key in keys.items() if member != edge)
         clusters.kubectl(edge, "-n", "hanse", "create", "configmap", "hanse-known-members", *entries)
     pauses = [(f"{number}-{step}", f"{number}-End") for number, step in enumerate(masked.STEPS, 1)]
     clusters.train(

@@ -67,9 +67,11 @@ def test_a_failed_simulation_announces_no_retry_and_its_advice_keeps_the_model(t
     federations.SimulationFiles(federations.honest(2), spec).write(scenario)
     again = running.complete(tmp_path, *shlex.split(advice), "-o", "json")
     assert again.report["state"] == "Completed", again.diagnostics()
-    kept = Path(re.findall(r"file://([^\"]+)", advice)[0])
+    kept_model = Path(re.findall(r"file://([^\"]+)", advice)[0])
     card = json.loads((Path(again.report["results"]) / "card.json").read_text())
-    assert hashlib.sha256(kept.read_bytes()).hexdigest() in json.dumps(card), "the card names the first model"
+    assert hashlib.sha256(kept_model.read_bytes()).hexdigest() in json.dumps(card), (
+        "the card names the first model"
+    )
 
 
 @pytest.mark.full

@@ -109,15 +109,15 @@ app = ClientApp(mods=[record])
 
 @pytest.mark.slow
 @pytest.mark.promise("Masks that only the hub asks for lift no limit of the check of disclosure")
-@pytest.mark.parametrize(("rule", "told"), [({"name": "all"}, ".False"), (masked.RULE, ".True")])
+@pytest.mark.parametrize(("rule", "suffix"), [({"name": "all"}, ".False"), (masked.RULE, ".True")])
 def test_an_app_relies_only_on_masks_that_its_owner_demands(
-    rule: dict[str, Any], told: str, start: Starter, tmp_path: Path
+    rule: dict[str, Any], suffix: str, start: Starter, tmp_path: Path
 ) -> None:
     client_app = masked.CLIENT_APP.replace("app = ClientApp()", RECORDING_MOD)
     directory = scenario(tmp_path, 3, 1, client_app=client_app, policies={edge: [rule] for edge in EXAMPLES})
     run = start("simulate", directory, "-o", "json")
     assert run.wait() == 0, run.diagnostics()
-    assert [path.suffix for path in tmp_path.glob("told-*")] == [told] * 3
+    assert [path.suffix for path in tmp_path.glob("told-*")] == [suffix] * 3
 
 
 @pytest.mark.full

@@ -99,16 +99,16 @@ def test_both_apps_stop_in_the_terminal(tmp_path: Path) -> None:
         assert "server_app.py" in terminal.read_until(PROMPT)
         assert "(4, 3)" in terminal.ask("p start['weights'].shape")
         terminal.type("c")
-        seen, stopped = "", []
+        printed, stopped = "", []
         for _ in range(2):
-            seen += terminal.read_until(".client has stopped")
-            stopped.append(name := seen.split()[-1])
-            assert f"{name}.client | training at {name}" in seen
+            printed += terminal.read_until(".client has stopped")
+            stopped.append(name := printed.split()[-1])
+            assert f"{name}.client | training at {name}" in printed
             assert "client_app.py" in terminal.read_until(PROMPT)
             assert f"'{name}'" in terminal.ask("p name")
             step = terminal.ask("n")
             assert "-> " in step  # the step stays with this edge, although the other waits
-            seen += step  # it also shows what a slower edge has printed meanwhile
+            printed += step  # it also shows what a slower edge has printed meanwhile
             assert name.upper() in terminal.ask("print(name.upper())")
             terminal.type("c")
         assert sorted(stopped) == ["edge-1", "edge-2"]
