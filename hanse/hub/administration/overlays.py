@@ -55,8 +55,9 @@ def _compare(before: Any, after: Any, path: str, image: str) -> Iterator[str]:
             yield from _compare(before[name], after.get(name), f"{path}.{name}", image)
     elif isinstance(before, list) and isinstance(after, list):
         for index, item in enumerate(before):
-            if path.endswith(".command") and before[index - 1 : index] == ["-m"]:
-                continue  # like the image, the module belongs to the version
+            is_module = path.endswith(".command") and before[index - 1 : index] == ["-m"]
+            if is_module and item.startswith("coordinator."):
+                continue  # like the image, Hanse's own module belongs to the version
             if all(any(_compare(item, candidate, path, image)) for candidate in after):
                 name = item.get("name") if isinstance(item, dict) else None
                 namesake = next(

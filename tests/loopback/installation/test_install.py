@@ -196,8 +196,10 @@ def test_it_refuses_to_drop_the_settings_of_an_overlay(cluster: terminal.Termina
     assert cluster.get("Deployment", *COORDINATOR) == before
 
 
-def test_it_refuses_to_drop_a_changed_argument(cluster: terminal.Terminal) -> None:
-    argument = {"op": "replace", "path": "/spec/template/spec/initContainers/0/command/4", "value": "/own"}
+@pytest.mark.parametrize(("index", "value"), [(3, "own.module"), (4, "/own")])
+def test_it_refuses_to_drop_a_changed_argument(cluster: terminal.Terminal, index: int, value: str) -> None:
+    path = f"/spec/template/spec/initContainers/0/command/{index}"
+    argument = {"op": "replace", "path": path, "value": value}
     patch = ("deployment/hanse-coordinator", "-n", NAMESPACE, "--type=json", "-p", json.dumps([argument]))
     for words in (
         ("apply", "--server-side", "-k", str(HUB / "setup")),
@@ -206,7 +208,7 @@ def test_it_refuses_to_drop_a_changed_argument(cluster: terminal.Terminal) -> No
     ):
         assert kubectl.run(*words, kubeconfig=cluster.kubeconfig).returncode == 0
     refused = install(cluster, "--registry", "own.example/hanse")
-    assert refused.exit_code == 2 and "initContainers[door-configuration].command[4]" in refused.stderr
+    assert refused.exit_code == 2 and f"initContainers[door-configuration].command[{index}]" in refused.stderr
 
 
 def test_it_upgrades_the_plain_manifests_of_the_version_before(
