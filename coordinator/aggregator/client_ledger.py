@@ -177,7 +177,7 @@ class ClientLedger:
                 record.states = record.states | {part: after}
         if misfits or record.states != states_before:
             self._save(node)
-        return misfits
+        return state_losses.select_reportable(misfits)
 
     def _is_after(self, message_id: str, other_id: str) -> bool:
         return self._ids.is_recorded(message_id) and outbox.number_of(message_id) > outbox.number_of(other_id)

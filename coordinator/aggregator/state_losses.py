@@ -9,7 +9,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import enum
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from federation.api import sentences, training
 from federation.models import cards
@@ -61,6 +61,19 @@ def compare(before: str, expected: str, answered: str, is_recorded: Callable[[st
         return Kind.LOST
     # It may be newer than expected, after a message whose reply was no longer needed.
     return Kind.OLDER if outbox.number_of(before) < outbox.number_of(expected) else None
+
+
+def select_reportable(misfits: Sequence[tuple[str, Kind]]) -> list[tuple[str, Kind]]:
+    """Omit a script's first start unless its loss is the only sign of a new volume.
+
+    That record never changes, so it also fits a journal that has gone back.
+    """
+    has_other_loss = any(part != state_marks.FIRST_START and kind is Kind.LOST for part, kind in misfits)
+    return [
+        (part, kind)
+        for part, kind in misfits
+        if part != state_marks.FIRST_START or (kind is Kind.LOST and not has_other_loss)
+    ]
 
 
 def list_fatal_kinds(spec: training.FederatedTrainingSpec, *, stops_by_default: bool) -> frozenset[Kind]:

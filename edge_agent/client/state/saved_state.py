@@ -91,7 +91,9 @@ UNUSED, USED, SCRIPT_FILES = _NOTES = "unused", "used", "script-files"
 """Files of other modules. They are here because older versions remove them when they open the state."""
 
 SCRIPT_DIGESTS: Final = "hanse.dev/script-digests"
-"""A record that only describes how a script has started. A client with nothing else has kept nothing."""
+"""A record that only describes how a script has started. A client with nothing else has kept nothing, so the
+loss of its volume is reported as that of `state_marks.FIRST_START`, which stops no training.
+"""
 
 _UNREADABLE = (FileNotFoundError, ValueError, encrypted_files.NotReadable, codec.WireError)
 """The file is not what this module wrote. Other errors of a disk may be over at the next start."""
@@ -128,6 +130,8 @@ class _Commit(pydantic.BaseModel):
     """The last message whose successful answer changed the state."""
     before_failure: tuple[str, int] | None = None
     """A message whose failed answer changed the state, and the state before it."""
+    started_by: str = ""
+    """The first message after which the state had SCRIPT_DIGESTS."""
 
 
 @dataclasses.dataclass(slots=True)
@@ -181,7 +185,7 @@ class SavedState:
         self._state_fingerprint: bytes | None = _compute_fingerprint(
             flower_messages.content_to_wire(RecordDict())
         )
-        self._answered = self._changed_by = ""
+        self._answered = self._changed_by = self._started_by = ""
         self._before_failure: tuple[str, int] | None = None
         self._unconfirmed: dict[str, _SavedReply] = {}
         self._answered_earlier: set[str] = set()
@@ -252,6 +256,7 @@ class SavedState:
             raise self._describe_damage(str(error)) from error
         self._number, self._answered, self._state = number, commit.answered, commit.state
         self._changed_by, self._before_failure = commit.changed_by, commit.before_failure
+        self._started_by = commit.started_by
         self._state_fingerprint = _compute_fingerprint(flower_messages.content_to_wire(state))
         if commit.before_failure and name_of(_STATE, commit.before_failure[1]) not in [
             *names,
@@ -381,6 +386,8 @@ class SavedState:
         has_new_state |= self._is_another_attempt(message_id)  # it did not start from the saved state
         has_kept_nothing = set(state) == {SCRIPT_DIGESTS} and (is_new or not self._changed_by)
         self._note_answer(message_id, reply, is_new=is_new, is_changed=has_new_state and not has_kept_nothing)
+        if SCRIPT_DIGESTS in state:
+            self._mark_first_start(reply, is_new=is_new, is_saved=has_new_state)
 
         has_new_files = self._repeat(number, sync_files, wait_for_room)
         if has_new_state or has_noise:
@@ -443,6 +450,7 @@ class SavedState:
             replies=tuple(replies),
             changed_by=self._changed_by,
             before_failure=self._before_failure,
+            started_by=self._started_by,
         )
         self._write_commit(number, commit, durable=durable)
         log.debug("answer kept", message_id=self._answered)
@@ -468,6 +476,13 @@ class SavedState:
             with self._lock:
                 self._before_failure = (message_id, 0 if is_new else self._state) if can_go_back else None
         reply.header.state_marks.add(part=state_marks.STATE, before=before, after=self._changed_by)
+
+    def _mark_first_start(self, reply: codec.OutgoingMessage, *, is_new: bool, is_saved: bool) -> None:
+        """Let the aggregator see whether a script still has the volume on which it first answered."""
+        before = self._started_by = "" if is_new else self._started_by
+        if is_saved and not before:  # without a commit, the next restart would look like a loss
+            self._started_by = self._answered
+        reply.header.state_marks.add(part=state_marks.FIRST_START, before=before, after=self._started_by)
 
     def on_confirmed(self, transfer_id: str) -> None:
         """Record that the aggregator has a reply, by its transfer id. Its file is removed soon."""

@@ -6,7 +6,9 @@ from typing import Final
 
 STATE: Final = "context.state"
 GENERATORS: Final = "random generators"
-PARTS: Final = (STATE, GENERATORS)
+FIRST_START: Final = "record of its first start"
+"""A script's seed, and the digests by which a restart checks that it has loaded the same values."""
+PARTS: Final = (STATE, GENERATORS, FIRST_START)
 
 MOST_VARIABLES: Final = 20
 """How many reset variables of a client are named."""

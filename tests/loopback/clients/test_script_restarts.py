@@ -1,6 +1,7 @@
 """Whole clients of Flower scripts are stopped and killed, and compared with plain Python."""
 
 import contextlib
+import shutil
 import signal
 from collections.abc import Iterator
 
@@ -10,6 +11,7 @@ from flwr.app import Message
 from flwr.common import FitIns, ndarrays_to_parameters
 from flwr.compat.common import recorddict_compat
 
+from coordinator.aggregator import state_losses
 from edge_agent.client import config
 from edge_agent.gate.observations import Obstacle
 from federation.apps import owner_settings
@@ -226,6 +228,24 @@ def test_a_load_repeats_its_draws_unless_they_may_be_noise_and_a_message_never_d
             results.append(fit(site, number).split())
         (site.directory / "state/generators/generators").write_bytes(b"")
     assert [a == b for a, b in zip(*results, strict=True)] == [is_repeated, is_repeated, False, False]
+
+
+def test_a_new_volume_is_reported_without_a_stop_because_the_split_may_differ(site: Site) -> None:
+    write_script(site, f"{DRAWING}split = random.random()\ndef train(number): return split")
+    splits, progress = [], site.federation.progress
+    for number in (1, 2):
+        with site.client():
+            splits.append(fit(site, number))
+    assert splits[0] == splits[1] and not progress.state_losses
+
+    shutil.rmtree(site.directory / "state")
+    (site.directory / "key").write_bytes(b"n" * 32)
+    with site.client():
+        assert fit(site, 3) == fit(site, 4) != splits[0]
+
+    assert [(loss.cluster, loss.kind) for loss in progress.state_losses] == [("zurich", "Lost")]
+    assert "The model may differ" in state_losses.describe(progress.state_losses)
+    assert not state_losses.describe_failure(progress.state_losses, frozenset(state_losses.Kind))
 
 
 def test_other_data_are_loaded_with_other_draws(site: Site) -> None:

@@ -80,4 +80,6 @@ def test_the_model_is_the_same_or_a_condition_says_why_not(draw: draws.Draw, tmp
         unbroken = simulate(draw, tmp_path / "unbroken", has_restart=False)
         assert run.report["model"]["sha256"] == unbroken.report["model"]["sha256"], run.diagnostics()
         assert run.report["metrics"] == unbroken.report["metrics"]
-        assert bool(diverged(run)) == (draw.difference == "older-journal"), diverged(run)
+        # A script's volume has the digests with which a restart checks that the script has begun alike.
+        is_unchecked = (draw.api, draw.difference) == ("script", "state-lost")
+        assert bool(diverged(run)) == (is_unchecked or draw.difference == "older-journal"), diverged(run)

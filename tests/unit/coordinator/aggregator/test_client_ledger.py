@@ -94,6 +94,30 @@ def test_a_lost_or_older_state_is_found_once(hub: Aggregators) -> None:
     assert second != third
 
 
+@pytest.mark.parametrize("has_state", [False, True])
+def test_a_lost_first_start_is_reported_only_if_no_other_loss_is(hub: Aggregators, has_state: bool) -> None:
+    def answer_on_new_volume() -> list[tuple[str, str]]:
+        answered = hub.send()
+        marks = [
+            pb.StateMark(part=state_marks.STATE, after=answered if has_state else ""),
+            pb.StateMark(part=state_marks.FIRST_START, after=answered),
+        ]
+        return hub.ledger.note_marks(NODE, answered, marks)
+
+    assert answer_on_new_volume() == []
+    hub.restart()
+    assert answer_on_new_volume() == [(state_marks.STATE if has_state else state_marks.FIRST_START, "Lost")]
+
+
+def test_a_first_start_that_the_journal_has_forgotten_is_no_loss(hub: Aggregators) -> None:
+    hub.train("")
+    hub.restart(takes_snapshot=True)
+    forgotten = hub.send()
+    hub.restart(from_snapshot=True)
+    mark = pb.StateMark(part=state_marks.FIRST_START, before=forgotten, after=forgotten)
+    assert hub.ledger.note_marks(NODE, hub.send(), [mark]) == []
+
+
 def test_a_journal_from_a_snapshot_uses_no_id_again(hub: Aggregators) -> None:
     kept = hub.train("")
     hub.restart(takes_snapshot=True)

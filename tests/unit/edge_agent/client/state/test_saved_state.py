@@ -614,6 +614,17 @@ def test_a_script_that_has_only_described_its_start_has_kept_nothing(directory: 
     assert [answer.header.state_marks[0].after for answer in replies] == ["", "t-2-5", "t-3-5"]
 
 
+def test_a_first_start_survives_restarts_but_not_a_training_that_begins_again(directory: Path) -> None:
+    described = RecordDict({saved_state.SCRIPT_DIGESTS: ConfigRecord({"rows": b"1"})})
+    marks = []
+    for message_id in ("t-1-5", "t-2-5", "u-1-5", "u-2-5"):
+        opened, answer = Opened(directory), reply(message_id)
+        opened.keep.save_answer(message_id, described, answer)
+        opened.close()
+        marks.append((answer.header.state_marks[1].before, answer.header.state_marks[1].after))
+    assert marks == [("", "t-1-5"), ("t-1-5", "t-1-5"), ("", "u-1-5"), ("u-1-5", "u-1-5")]
+
+
 def test_a_reply_without_room_goes_out_all_the_same(directory: Path) -> None:
     """Its state is the one on disk, so nothing but work can be lost; the kernel says: no room."""
     first = Opened(directory)
