@@ -96,6 +96,20 @@ def test_both_workflows_take_their_parts_from_one_list(target: str, workflow: st
     assert ("weekly" in names) == (target == "test-all")
 
 
+@pytest.mark.parametrize(
+    ("file", "marks", "group", "sizes"),
+    [
+        ("tests/cluster/on_kind/test_{}.py", {"full", "cluster"}, "kind", [3, 1]),
+        ("tests/unit/test_{}.py", {"torch"}, "torch", [2, 2]),
+    ],
+)
+def test_a_file_is_divided_only_if_its_tests_need_no_cluster(file, marks, group, sizes) -> None:
+    test_ids = [f"{file.format(name)}::test_{step}" for step, name in enumerate("aaab")]
+    cases = [promises.Case(test_id, frozenset(marks)) for test_id in test_ids]
+    first, second = (parts.select_tests(f"{group}-{number}", cases) for number in (1, 2))
+    assert (first + second, [len(first), len(second)]) == (test_ids, sizes)
+
+
 @pytest.mark.parametrize("tests", parts.OWN_LABS.values())
 def test_the_tests_with_their_own_labs_exist(tests: str) -> None:
     file, _, function = tests.partition("::")

@@ -61,10 +61,20 @@ def find_group(name: str) -> str:
 
 
 def select_tests(name: str, cases: Sequence[promises.Case]) -> list[str]:
-    """Return the ids of a part's tests. Neighbors stay together, because they share their fixtures."""
+    """Return the ids of a part's tests. Neighbors stay together, because they share their fixtures.
+
+    A file of tests on clusters is never divided, because each of them may continue where the last has ended.
+    """
     group, index = _PLACES[name]
-    tests = [case.node_id for case in cases if choose_group(case) == group]
-    return tests[len(tests) * index // GROUPS[group] : len(tests) * (index + 1) // GROUPS[group]]
+    members = [case for case in cases if choose_group(case) == group]
+    share = range(len(members) * index // GROUPS[group], len(members) * (index + 1) // GROUPS[group])
+    first_places: dict[str, int] = {}
+    tests = []
+    for place, case in enumerate(members):
+        first_place = first_places.setdefault(case.node_id if group in WITHOUT_LABS else case.file, place)
+        if first_place in share:
+            tests.append(case.node_id)
+    return tests
 
 
 def choose_group(case: promises.Case) -> str:
