@@ -16,6 +16,8 @@ from hanse.installation import api_server_ports, applying
 _KINDS = ("ConfigMap", "Deployment", "NetworkPolicy", "PodDisruptionBudget", "Service", "ServiceAccount")
 """Roles and admission policies are left out, because each version changes them."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
+_PREVIOUS_MODULE = "coordinator.door"
+"""The init container of the version before runs it. Like the image, it is no setting of an overlay."""
 
 
 async def list_lost_settings(
@@ -55,9 +57,8 @@ def _compare(before: Any, after: Any, path: str, image: str) -> Iterator[str]:
             yield from _compare(before[name], after.get(name), f"{path}.{name}", image)
     elif isinstance(before, list) and isinstance(after, list):
         for index, item in enumerate(before):
-            is_module = path.endswith(".command") and before[index - 1 : index] == ["-m"]
-            if is_module and item.startswith("coordinator."):
-                continue  # like the image, Hanse's own module belongs to the version
+            if item == _PREVIOUS_MODULE:
+                continue
             if all(any(_compare(item, candidate, path, image)) for candidate in after):
                 name = item.get("name") if isinstance(item, dict) else None
                 namesake = next(

@@ -196,7 +196,7 @@ def test_it_refuses_to_drop_the_settings_of_an_overlay(cluster: terminal.Termina
     assert cluster.get("Deployment", *COORDINATOR) == before
 
 
-@pytest.mark.parametrize(("index", "value"), [(3, "own.module"), (4, "/own")])
+@pytest.mark.parametrize(("index", "value"), [(3, "coordinator.own"), (4, "/own")])
 def test_it_refuses_to_drop_a_changed_argument(cluster: terminal.Terminal, index: int, value: str) -> None:
     path = f"/spec/template/spec/initContainers/0/command/{index}"
     argument = {"op": "replace", "path": path, "value": value}
