@@ -109,6 +109,12 @@ def test_a_lost_first_start_is_reported_only_if_no_other_loss_is(hub: Aggregator
     assert answer_on_new_volume() == [(state_marks.STATE if has_state else state_marks.FIRST_START, "Lost")]
 
 
+def test_a_misfit_that_is_no_loss_does_not_hide_a_lost_first_start() -> None:
+    kind = state_losses.Kind
+    misfits = [(state_marks.GENERATORS, kind.OLDER), (state_marks.FIRST_START, kind.LOST)]
+    assert state_losses.select_reportable(misfits) == misfits
+
+
 def test_a_first_start_that_the_journal_has_forgotten_is_no_loss(hub: Aggregators) -> None:
     hub.train("")
     hub.restart(takes_snapshot=True)

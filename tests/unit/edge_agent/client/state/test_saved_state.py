@@ -23,6 +23,7 @@ import structlog
 from flwr.app import ConfigRecord, RecordDict
 
 from edge_agent.client.state import encrypted_files, numbered_files, saved_state
+from federation.wire.messages import state_marks
 from federation.wire.streams import outbox
 from tests.fakes import system_calls, waiting
 from tests.fakes.saved_states import EMPTY, KEY, Opened, bits, counted, reply, stream
@@ -614,15 +615,33 @@ def test_a_script_that_has_only_described_its_start_has_kept_nothing(directory: 
     assert [answer.header.state_marks[0].after for answer in replies] == ["", "t-2-5", "t-3-5"]
 
 
+def mark_first_start(directory: Path, message_id: str, rows: bytes = b"1") -> tuple[str, str]:
+    """Let a new process of a script answer, and return that mark of its reply."""
+    opened, answer = Opened(directory), reply(message_id)
+    state = RecordDict({saved_state.SCRIPT_DIGESTS: ConfigRecord({"rows": rows})})
+    opened.keep.save_answer(message_id, state, answer)
+    opened.close()
+    (mark,) = (mark for mark in answer.header.state_marks if mark.part == state_marks.FIRST_START)
+    return mark.before, mark.after
+
+
 def test_a_first_start_survives_restarts_but_not_a_training_that_begins_again(directory: Path) -> None:
-    described = RecordDict({saved_state.SCRIPT_DIGESTS: ConfigRecord({"rows": b"1"})})
-    marks = []
-    for message_id in ("t-1-5", "t-2-5", "u-1-5", "u-2-5"):
-        opened, answer = Opened(directory), reply(message_id)
-        opened.keep.save_answer(message_id, described, answer)
-        opened.close()
-        marks.append((answer.header.state_marks[1].before, answer.header.state_marks[1].after))
-    assert marks == [("", "t-1-5"), ("t-1-5", "t-1-5"), ("", "u-1-5"), ("u-1-5", "u-1-5")]
+    assert mark_first_start(directory, "t-1-5") == ("", "t-1-5")
+    assert mark_first_start(directory, "t-2-5", b"2") == ("t-1-5", "t-1-5")
+    assert mark_first_start(directory, "u-1-5") == ("", "u-1-5")
+    assert mark_first_start(directory, "u-2-5") == ("u-1-5", "u-1-5")
+
+
+def test_a_commit_of_the_version_before_has_no_first_start_that_could_look_lost(directory: Path) -> None:
+    mark_first_start(directory, "t-1-5")
+    files = numbered_files.Files(directory, KEY, os.fsync)
+    for name in files.names():
+        if name.startswith("commit-"):
+            commit = json.loads(files.read(name))
+            del commit["started_by"]
+            files.remove(name)
+            files.write(name, [json.dumps(commit).encode()], durable=True)
+    assert mark_first_start(directory, "t-2-5") == ("", "")
 
 
 def test_a_reply_without_room_goes_out_all_the_same(directory: Path) -> None:
