@@ -127,7 +127,12 @@ class XfsDisk:
 
     def start(self) -> None:
         subprocess.run(["umount", self._directory], check=True)
-        subprocess.run(["mount", "-o", "loop", self._image, self._directory], check=True)
+        # A mount namespace that another test has created meanwhile keeps the dead file system of this image
+        # alive, and mount would return that one.
+        copy = self._image.with_suffix(".next")
+        subprocess.run(["cp", "--sparse=always", self._image, copy], check=True)
+        copy.replace(self._image)
+        subprocess.run(["mount", "-o", "loop,nouuid", self._image, self._directory], check=True)
 
     def close(self) -> None:
         subprocess.run(["umount", "--lazy", self._directory], check=True)
