@@ -181,7 +181,7 @@ def _start(
     flags: Sequence[str],
 ) -> None:
     directory = plane.directory
-    client_port, peer_port, secure_port, unused = free_ports(4)
+    client_port, peer_port, secure_port = free_ports(3)
     etcd = f"http://127.0.0.1:{client_port}"
     plane.server = f"https://127.0.0.1:{secure_port}"
     _spawn(
@@ -224,8 +224,8 @@ def _start(
             plane, "kube-controller-manager", paths["kube-controller-manager"],
             f"--kubeconfig={plane.kubeconfig}", "--leader-elect=false",
             "--kube-api-qps=1000", "--kube-api-burst=1000",  # by default, controllers send 20 a second
-            f"--controllers={','.join(CONTROLLERS)}", f"--secure-port={unused}", "--bind-address=127.0.0.1",
-            f"--cert-dir={directory}/certs-manager", f"--service-account-private-key-file={key}", "-v=0",
+            f"--controllers={','.join(CONTROLLERS)}", "--secure-port=0",  # it serves nothing
+            f"--service-account-private-key-file={key}", "-v=0",
         )  # fmt: skip
         _until(plane, tokens["admin"], "/api/v1/namespaces/default/serviceaccounts/default")
 
