@@ -85,10 +85,10 @@ def test_a_script_that_is_stopped_and_killed_gives_the_undisturbed_results(
     site: Site, monkeypatch: pytest.MonkeyPatch, shape: str
 ) -> None:
     beginning = script_shapes.FILE_SHAPES[shape]
-    want = script_shapes.run_undisturbed(site.directory / "plain/app", beginning, 3)
+    expected = script_shapes.run_undisturbed(site.directory / "plain/app", beginning, 3)
     write_script(site, f"{script_shapes.IMPORTS}{beginning}\n{script_shapes.ROUND}")
     with stopped_afterwards(site, stops_when_idle=True):
-        got = [fit(site, 1)]
+        results = [fit(site, 1)]
         assert site.read_obstacle() is None
     with monkeypatch.context() as patch:
         patch.setenv("IS_KILLED", "1")
@@ -98,8 +98,8 @@ def test_a_script_that_is_stopped_and_killed_gives_the_undisturbed_results(
     with site.client(stops_when_idle=True):
         replies = []
         site.until(lambda: replies.extend(site.federation.grid.pull_messages(message_ids)) or replies)
-        got += [replies[0].content["fitres.metrics"]["result"], fit(site, 3)]
-    assert got == want
+        results += [replies[0].content["fitres.metrics"]["result"], fit(site, 3)]
+    assert results == expected
     is_repeatable = script_shapes.has_repeatable_load(site.directory / "twice/app", beginning)
     assert site.federation.progress.is_exact == site.federation.progress.has_restarted_script == is_repeatable
 
@@ -275,11 +275,11 @@ def test_only_the_environment_variables_that_messages_have_changed_are_restored(
 ) -> None:
     write_script(site, KEEPS_ITS_ENVIRONMENT)
     monkeypatch.setenv("FIRST", "yes")
-    seen = []
+    environments = []
     for number, revision in ((1, 0), (2, 0), (3, 0), (4, 1)):
         monkeypatch.setenv("ADDRESS", f"pod-{number}")
         assert site.federation.progress.is_exact
         with site.client(data_revision=revision):
-            seen.append(fit(site, number))
-    assert seen == ["None yes pod-1", "1 None pod-2", "2 None pod-3", "3 yes pod-4"]
+            environments.append(fit(site, number))
+    assert environments == ["None yes pod-1", "1 None pod-2", "2 None pod-3", "3 yes pod-4"]
     assert not site.federation.progress.is_exact

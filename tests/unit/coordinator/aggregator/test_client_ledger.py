@@ -125,9 +125,9 @@ def test_a_first_start_that_the_journal_has_forgotten_is_no_loss(hub: Aggregator
 
 
 def test_a_journal_from_a_snapshot_uses_no_id_again(hub: Aggregators) -> None:
-    kept = hub.train("")
+    recorded = hub.train("")
     hub.restart(takes_snapshot=True)
-    lost = hub.train(kept)
+    lost = hub.train(recorded)
     hub.restart(from_snapshot=True)
 
     repeated = hub.send()
@@ -136,29 +136,33 @@ def test_a_journal_from_a_snapshot_uses_no_id_again(hub: Aggregators) -> None:
 
     assert repeated != lost
     assert outbox.history_of(repeated) == outbox.history_of(lost)
-    assert [hub.ledger.is_ahead(message_id) for message_id in (kept, lost, repeated)] == [False, True, False]
-    assert hub.reply(lost, kept, lost) == [], "a reply that nobody asks for says nothing"
+    assert [hub.ledger.is_ahead(message_id) for message_id in (recorded, lost, repeated)] == [
+        False,
+        True,
+        False,
+    ]
+    assert hub.reply(lost, recorded, lost) == [], "a reply that nobody asks for says nothing"
     assert hub.reply(hub.send(), lost, lost) == ["Later"]
     assert hub.reply(hub.send(), lost, lost) == []
 
 
 def test_the_process_of_a_snapshot_may_have_gone_on(hub: Aggregators, tmp_path: Path) -> None:
-    kept = hub.train("")
+    recorded = hub.train("")
     hub.journal.commit()
     shutil.copytree(tmp_path / "journal", tmp_path / "snapshot")
-    lost = hub.train(kept)
+    lost = hub.train(recorded)
     hub.restart(from_snapshot=True)
     assert hub.send() != lost
-    assert (hub.ledger.is_ahead(kept), hub.ledger.is_ahead(lost)) == (False, True)
+    assert (hub.ledger.is_ahead(recorded), hub.ledger.is_ahead(lost)) == (False, True)
 
 
 def test_discarded_messages_leave_a_later_state(hub: Aggregators) -> None:
-    kept = hub.train("")
-    discarded = hub.train(kept)
+    recorded = hub.train("")
+    discarded = hub.train(recorded)
     hub.restart()
-    hub.ids.discard_after(outbox.number_of(kept))
+    hub.ids.discard_after(outbox.number_of(recorded))
     assert hub.reply(hub.send(), discarded, discarded) == ["Later"]
-    assert not hub.ledger.is_ahead(kept)
+    assert not hub.ledger.is_ahead(recorded)
 
 
 def test_a_training_that_begins_again_resets_its_clients(hub: Aggregators) -> None:
@@ -178,7 +182,7 @@ def test_a_second_answer_to_a_message_has_a_later_state(hub: Aggregators) -> Non
 
 
 def test_only_the_last_attempt_counts_also_after_a_restart(hub: Aggregators) -> None:
-    other, message_id = hub.send(), hub.send()
+    other_id, message_id = hub.send(), hub.send()
     attempts = [message_id]
     for _ in range(2):
         hub.ledger.renew(message_id, NODE)
@@ -187,7 +191,7 @@ def test_only_the_last_attempt_counts_also_after_a_restart(hub: Aggregators) -> 
     assert len(set(attempts)) == 3
     is_current = [hub.ledger.message_of(attempt, NODE) == message_id for attempt in attempts]
     assert is_current == [False, False, True]
-    assert hub.ledger.wire_id(other, NODE) == hub.ledger.message_of(other, NODE) == other
+    assert hub.ledger.wire_id(other_id, NODE) == hub.ledger.message_of(other_id, NODE) == other_id
 
 
 def test_a_message_stays_given_up_until_the_training_is_retried(hub: Aggregators) -> None:
@@ -250,14 +254,14 @@ def test_the_ids_of_a_lost_course_stay_unknown_through_restarts(hub: Aggregators
     """A snapshot of rounds replaces their entries, so only a fact has the prefixes."""
     hub.train("")
     hub.restart()
-    kept = hub.send()
+    recorded = hub.send()
     hub.restart()
     hub.journal.compact(snapshot(1, 0, hub.journal.read_position(), hub.ids.last_number), b"", {})
     hub.restart()
-    beyond = kept.replace("-4-", "-6-")
+    beyond = recorded.replace("-4-", "-6-")
     hub.send()
     hub.restart()
-    assert (hub.ids.is_recorded(kept), hub.ids.is_recorded(beyond)) == (True, False)
+    assert (hub.ids.is_recorded(recorded), hub.ids.is_recorded(beyond)) == (True, False)
     assert not hub.ids.is_recorded("")
 
 
@@ -268,19 +272,19 @@ def test_a_journal_of_an_older_release_knows_its_prefix(hub: Aggregators) -> Non
     assert hub.ids.is_recorded(message_id)
 
 
-@pytest.mark.parametrize("kept", [0, 1])
-def test_a_cut_is_no_damage(hub: Aggregators, kept: int) -> None:
+@pytest.mark.parametrize("kept_entries", [0, 1])
+def test_a_cut_is_no_damage(hub: Aggregators, kept_entries: int) -> None:
     """The numbers of entries that a snapshot had replaced stay missing."""
     hub.send()
     hub.send()
     hub.journal.compact(snapshot(1, 1, hub.journal.read_position(), 4), b"", {})
     hub.restart()
     course = hub.ids.course
-    hub.ids.discard_after(2 * kept)
-    hub.journal.cut(kept)
+    hub.ids.discard_after(2 * kept_entries)
+    hub.journal.cut(kept_entries)
     assert hub.ids.course not in (course, outbox.history_of(hub.ids.course)), "it shows that entries are gone"
     hub.restart()
-    assert len(hub.journal.recovered) == kept
+    assert len(hub.journal.recovered) == kept_entries
 
 
 def test_a_journal_without_messages_begins_another_history(hub: Aggregators) -> None:
