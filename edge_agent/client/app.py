@@ -105,7 +105,7 @@ def _run(
     idle_devices = gpu_check.describe_idle_devices(os.environ.get(interface.DEVICES_VARIABLE, ""))
     collector = garbage.Collector()
     exchange.start()
-    while isinstance(item := arrivals.get(), str):
+    while isinstance(item := shutdown.wait_for_next(arrivals), str):
         if (message := inbox.pop(item)) is None:
             continue
         if idle_devices:  # lines from before the first session would not reach the hub

@@ -9,11 +9,14 @@ a Job that Kueue has preempted.
 
 from __future__ import annotations
 
+import contextlib
 import os
+import queue
 import signal
 import sys
 import threading
 from collections.abc import Callable
+from typing import TypeVar
 
 from flwr.app import Context, Message
 
@@ -23,6 +26,7 @@ from federation.telemetry import logs
 log = logs.get_logger(__name__)
 
 App = Callable[[Message, Context], object]
+_Item = TypeVar("_Item")
 
 LAST_CALL_SECONDS = 2.0
 """After goodbye the app may run for this long. Its reply is no longer needed."""
@@ -31,6 +35,19 @@ GOODBYE_SECONDS = 1.0
 """How long an idle client in a pod waits for a goodbye that SIGTERM has overtaken. Its pod then shows
 `Completed` instead of `Error`.
 """
+
+_WAKE_SECONDS = 0.5
+
+
+def wait_for_next(arrivals: queue.Queue[_Item]) -> _Item:
+    """Return the next item, and let SIGTERM end the process meanwhile. Call it on the main thread.
+
+    Python runs a handler only when that thread is awake. A signal that comes just before it blocks does not
+    wake it, and the agent's SIGTERM often comes at that moment.
+    """
+    while True:
+        with contextlib.suppress(queue.Empty):
+            return arrivals.get(timeout=_WAKE_SECONDS)
 
 
 class Shutdown:

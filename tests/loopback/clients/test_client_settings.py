@@ -125,6 +125,33 @@ def test_a_script_runs_to_its_end_at_a_stop_and_starts_anew_with_other_data(site
         assert site.fit() == 1
 
 
+UNNOTICED_SIGTERM = """
+import pathlib, signal, sys, threading, time, traceback
+
+def is_idle():
+    frames = traceback.extract_stack(sys._current_frames()[threading.main_thread().ident])
+    return [frame.name for frame in frames[-2:]] == ["get", "wait"]
+
+def stop():
+    while not (pathlib.Path("stop").exists() and is_idle()):
+        time.sleep(0.01)
+    signal.pthread_kill(threading.get_ident(), signal.SIGTERM)
+
+threading.Thread(target=stop, daemon=True).start()
+"""
+
+
+def test_a_stop_that_does_not_wake_the_main_thread_ends_a_script_in_order(site: Site) -> None:
+    """A signal to another thread has the effect of one that comes just before the main thread blocks."""
+    site.write_app(UNNOTICED_SIGTERM + SCRIPT.format(start="", fit=""), SCRIPTS)
+    with site.client(results_directory=site.directory / "results") as process:
+        assert site.fit() == 1
+        site.expect_end()
+        (site.directory / "state/app/stop").touch()
+        assert process.wait() == 128 + signal.SIGTERM
+    assert (site.directory / "results/files/summary.txt").read_text() == "done"
+
+
 @pytest.mark.parametrize(
     ("start", "fit", "obstacle"),
     [
