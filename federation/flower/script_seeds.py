@@ -49,7 +49,12 @@ def repeat_draws(secret: bytes) -> contextlib.AbstractContextManager[None]:
     random.seed(secret[:28])
     mtrand.set_bit_generator(np.random.MT19937(int.from_bytes(secret[28:56])))
     torch_seed = int.from_bytes(secret[56:63])
-    return _unseeding(torch_seed, lambda torch: torch.default_generator.manual_seed(torch_seed))
+
+    def seed_torch(torch: Any) -> None:
+        torch.default_generator.manual_seed(torch_seed)
+        torch.cuda.manual_seed_all(torch_seed)
+
+    return _unseeding(torch_seed, seed_torch)
 
 
 @contextlib.contextmanager

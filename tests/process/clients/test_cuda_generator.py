@@ -1,4 +1,4 @@
-"""A restored CUDA generator wins over a seed at the app's import. torch's queue of lazy calls is real."""
+"""CUDA's generator across restarts. The device is imitated, and torch's queue of lazy calls is real."""
 
 import subprocess
 import sys
@@ -7,25 +7,46 @@ import pytest
 
 pytestmark = [pytest.mark.process, pytest.mark.torch]
 
-PROGRAM = """
+DEVICE = """
 import torch
-from federation.flower import randomness
+from federation.flower import randomness, script_seeds
 
-of_device, unbroken = torch.Generator(), torch.Generator().manual_seed(3)
+of_device = torch.Generator()
+of_device.seed()
 torch._C._cuda_init = lambda: None
 torch.cuda._queued_calls.clear()
 torch.cuda.default_generators = (of_device,)
 torch.cuda.device_count = torch.cuda.random.device_count = lambda: 1
-
+"""
+RESTART = """
+unbroken = torch.Generator().manual_seed(3)
 torch.rand(5, generator=unbroken)
 torch.manual_seed(3)
 randomness.restore_generators(randomness.generators() | {"cuda": [unbroken.get_state().numpy()]})
 torch.cuda.init()
 print(of_device.get_state().equal(unbroken.get_state()))
 """
+LOADS = """
+for secret in (b"a", b"a", b"b"):
+    with script_seeds.repeat_draws(secret * 64):
+        torch.cuda.init()
+        print(torch.randint(2**62, (), generator=of_device).item())
+    print(torch.randint(2**62, (), generator=of_device).item())
+"""
+
+
+def run_with_device(code: str) -> list[str]:
+    if not pytest.importorskip("torch").version.cuda:
+        pytest.skip("this torch is not built for CUDA")
+    return subprocess.check_output([sys.executable, "-c", DEVICE + code], text=True).split()
 
 
 def test_the_numbers_continue_after_a_restart() -> None:
-    if not pytest.importorskip("torch").version.cuda:
-        pytest.skip("this torch is not built for CUDA")
-    assert subprocess.check_output([sys.executable, "-c", PROGRAM], text=True).strip() == "True"
+    assert run_with_device(RESTART) == ["True"]
+
+
+def test_each_load_of_a_script_draws_the_same_numbers_and_leaves_fresh_entropy() -> None:
+    draws = run_with_device(LOADS)
+    first_load, second_load, other_client = draws[::2]
+    assert first_load == second_load != other_client
+    assert len(set(draws[1::2])) == 3
