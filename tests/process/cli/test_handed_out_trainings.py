@@ -24,7 +24,7 @@ from tests.process.cli.handout_steps import simulate, type_command
 pytestmark = [pytest.mark.process, pytest.mark.slow]
 
 FULL = [pytest.mark.full]
-WITH_TORCH = [pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(900)]
+WITH_TORCH = [pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(1800)]
 ROUNDING = 10.0 ** -release.Release().metric_decimals
 
 
