@@ -13,6 +13,7 @@ from __future__ import annotations
 import contextlib
 import pathlib
 import random
+import secrets
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -41,24 +42,45 @@ def share_seed(public_seed: int) -> contextlib.AbstractContextManager[None]:
     """Seed the global generators as the hub does, for the duration of a block."""
     host.seed(public_seed)
     randomness.forget_numpy_seed()
-    return _unseeding(public_seed, lambda torch: torch.manual_seed(public_seed))
+
+    def unseed_torch(torch: Any) -> None:
+        if torch.initial_seed() == public_seed:
+            torch.seed()
+
+    return _unseeding(lambda torch: torch.manual_seed(public_seed), unseed_torch)
 
 
 def repeat_draws(secret: bytes) -> contextlib.AbstractContextManager[None]:
     """Seed the global generators from 64 secret bytes, for the duration of a block."""
     random.seed(secret[:28])
     mtrand.set_bit_generator(np.random.MT19937(int.from_bytes(secret[28:56])))
-    torch_seed = int.from_bytes(secret[56:63])
+    torch_seed, own_calls = int.from_bytes(secret[56:63]), list[object]()
 
     def seed_torch(torch: Any) -> None:
+        nonlocal own_calls
         torch.default_generator.manual_seed(torch_seed)
         torch.cuda.manual_seed_all(torch_seed)
+        own_calls = _list_waiting_seeds(torch)
 
-    return _unseeding(torch_seed, seed_torch)
+    def unseed_torch(torch: Any) -> None:
+        if own_calls and _list_waiting_seeds(torch) == own_calls:
+            torch.cuda.manual_seed_all(secrets.randbits(63))
+        for generator in (torch.default_generator, *torch.cuda.default_generators):
+            if generator.initial_seed() == torch_seed:
+                generator.seed()
+
+    return _unseeding(seed_torch, unseed_torch)
+
+
+def _list_waiting_seeds(torch: Any) -> list[object]:
+    """Return the calls that will seed CUDA when it starts. Asking for its seed would start it."""
+    if torch.cuda.is_initialized() or not torch.cuda.device_count():
+        return []
+    return list(torch.cuda._lazy_seed_tracker.get_calls())
 
 
 @contextlib.contextmanager
-def _unseeding(torch_seed: int, seed_torch: Callable[[Any], object]) -> Iterator[None]:
+def _unseeding(seed_torch: Callable[[Any], object], unseed_torch: Callable[[Any], None]) -> Iterator[None]:
     """Give fresh entropy to each generator that the block has not seeded or set itself.
 
     Clients then shuffle independently, and a restarted one cannot repeat noise that it has already used.
@@ -79,9 +101,8 @@ def _unseeding(torch_seed: int, seed_torch: Callable[[Any], object]) -> Iterator
         is_unseeded = mtrand.get_bit_generator() is numpy_bits and numpy_bits.seed_seq is not None
         if is_unseeded and _follows(numpy_bits.state, numpy_state, time.process_time() - began):
             mtrand.set_bit_generator(np.random.MT19937())
-        torch = sys.modules.get("torch")
-        if torch is not None and torch.initial_seed() == torch_seed:
-            torch.seed()
+        if "torch" in sys.modules:
+            unseed_torch(sys.modules["torch"])
 
 
 def _follows(state: Any, earlier_state: Any, cpu_seconds: float) -> bool:

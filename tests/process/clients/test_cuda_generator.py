@@ -33,6 +33,12 @@ for secret in (b"a", b"a", b"b"):
         print(torch.randint(2**62, (), generator=of_device).item())
     print(torch.randint(2**62, (), generator=of_device).item())
 """
+ONE_LOAD = """
+with script_seeds.repeat_draws(b"a" * 64):
+    {script}
+torch.cuda.init()
+print(of_device.initial_seed())
+"""
 
 
 def run_with_device(code: str) -> list[str]:
@@ -50,3 +56,14 @@ def test_each_load_of_a_script_draws_the_same_numbers_and_leaves_fresh_entropy()
     first_load, second_load, other_client = draws[::2]
     assert first_load == second_load != other_client
     assert len(set(draws[1::2])) == 3
+
+
+@pytest.mark.parametrize("start", ["pass", "torch.cuda.init()"])
+def test_a_script_that_sets_only_the_state_of_the_cpu_leaves_fresh_entropy(start: str) -> None:
+    code = ONE_LOAD.format(script=f"{start}; torch.set_rng_state(torch.Generator().get_state())")
+    assert run_with_device(code) != run_with_device(code)
+
+
+@pytest.mark.parametrize("start", ["pass", "torch.cuda.init()"])
+def test_a_script_that_seeds_only_cuda_keeps_its_seed(start: str) -> None:
+    assert run_with_device(ONE_LOAD.format(script=f"{start}; torch.cuda.manual_seed_all(7)")) == ["7"]
