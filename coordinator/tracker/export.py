@@ -153,6 +153,8 @@ async def _log_rounds(
         tags = {} if complete is None else {mlflow_records.ROUNDS_TAG: str(complete)}
         await client.log(run, metrics, tags=tags)
         last = last if complete is None else complete
+    if run_files.may_repeat_last_round(trained) and last >= 0:
+        await client.log(run, tags={mlflow_records.ROUNDS_TAG: str(last - 1)})
     return max(last, 0)
 
 

@@ -19,6 +19,7 @@ from typing import Any, Final, cast
 
 from coordinator.models import training_status
 from coordinator.models.runs import Record
+from federation.api.statuses import reasons
 from federation.apps import bundle
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
@@ -38,6 +39,11 @@ def started_at(run: Record) -> float:
 
 def ended_at(run: Record) -> float | None:
     return _seconds(run.training.ended_at)
+
+
+def may_repeat_last_round(run: Record) -> bool:
+    """Whether the training has ended early. A resume then records its last round again."""
+    return run.training.has_ended and run.training.phase != reasons.TrainingPhase.COMPLETED
 
 
 def _seconds(time: str | None) -> float | None:

@@ -68,8 +68,14 @@ def send(
                 },
             ) as run
         ):
-            for record in run_files.rounds(directory, int(run.summary.get("round", -1))):
-                run.log(mlflow_records.values_of(record) | {"round": record.round}, step=record.round)
+            rounds = list(run_files.rounds(directory, int(run.summary.get("round", -1))))
+            # A logged step cannot be replaced, so a round that may be repeated goes only to the summary.
+            open_round = rounds.pop() if rounds and run_files.may_repeat_last_round(trained) else None
+            for record in rounds:
+                values = mlflow_records.values_of(record) | {"round": record.round}
+                run.log(values, step=record.round, commit=True)
+            if open_round is not None:
+                run.summary.update(mlflow_records.values_of(open_round))
             if files := [directory / name for name in export.MODEL_FILES if (directory / name).is_file()]:
                 artifact = wandb.Artifact(trained.training.full_name.replace("/", "."), type="model")
                 for file in files:

@@ -27,7 +27,9 @@ class Run:
         self.history: list[tuple[int, dict[str, float]]] = []
         self.artifacts: dict[str, Artifact] = {}
 
-    def log(self, values: dict[str, float], step: int) -> None:
+    def log(self, values: dict[str, float], step: int, commit: bool = False) -> None:
+        if self.history and step <= self.history[-1][0]:  # wandb drops it, with a warning
+            return
         self.history.append((step, values))
         self.summary |= values
 

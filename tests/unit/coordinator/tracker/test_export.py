@@ -6,6 +6,7 @@ import dataclasses
 import json
 import math
 import pathlib
+import sys
 
 import numpy as np
 import pytest
@@ -13,9 +14,9 @@ import safetensors.numpy
 import yaml
 
 from coordinator.models.runs import Record
-from coordinator.tracker import export, mlflow_client, mlflow_records, mlflow_requests
+from coordinator.tracker import export, mlflow_client, mlflow_records, mlflow_requests, wandb_export
 from federation.models import round_history
-from tests.fakes import mlflow
+from tests.fakes import mlflow, wandb
 
 STARTED = 1_766_000_000.0
 RUNNING = mlflow.record("uid-1", "cardiology/hospitals", "Running", STARTED)
@@ -27,6 +28,11 @@ CONFIGURATION = {
     "strategy": {"name": "FedAdam", "rounds": 3, "parameters": {"eta": 0.1}},
     "versions": {"flwr": "1.42"},
 }
+CUT_SHORT = round_history.Round(2, STARTED + 1.5, 0.1, {"Train": round_history.Phase(metrics={"loss": 0.9})})
+
+
+def ended_early(phase: str) -> Record:
+    return mlflow.record("uid-1", "cardiology/hospitals", phase, STARTED, STARTED + 2, "It has ended early.")
 
 
 def a_round(number: int, clusters: int = 1, accuracy: float = 0.5) -> round_history.Round:
@@ -102,6 +108,40 @@ async def test_a_training_is_logged_while_it_runs_and_completed_after_its_end(tm
         assert server.files[f"{model}/model.safetensors"] == (tmp_path / "model.safetensors").read_bytes()
         described = yaml.safe_load(server.files[f"{model}/MLmodel"])
         assert described["run_id"] == name
+
+
+@pytest.mark.parametrize("phase", ["Failed", "Stopped"])
+@pytest.mark.parametrize("exports", [1, 3])
+async def test_the_round_that_a_resume_repeats_is_logged(
+    tmp_path: pathlib.Path, phase: str, exports: int
+) -> None:
+    record(tmp_path, a_round(1), CUT_SHORT)
+    with mlflow.serve() as server:
+        await send(server, RUNNING, tmp_path)
+        for _ in range(exports):
+            assert (await send(server, ended_early(phase), tmp_path)).round == 2
+        (name,) = server.runs
+        assert server.runs[name]["tags"][mlflow_records.ROUNDS_TAG] == "1"
+        record(tmp_path, a_round(2, accuracy=0.6), a_round(3, accuracy=0.7))
+        await send(server, ENDED, tmp_path)
+        assert server.points(name, "server-evaluate/accuracy") == [(1, 0.5), (2, 0.6), (3, 0.7)]
+
+
+def test_wandb_gets_the_round_that_a_resume_repeats(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    service = wandb.Package(entities={"team"})
+    monkeypatch.setitem(sys.modules, "wandb", service)
+    record(tmp_path, a_round(1), CUT_SHORT)
+    for _ in range(2):
+        wandb_export.send("wandb://team/heart", ended_early("Failed"), tmp_path, CONFIGURATION)
+    (run,) = service.runs.values()
+    assert run.summary["train/loss"] == 0.9
+
+    record(tmp_path, a_round(2, accuracy=0.6), a_round(3, accuracy=0.7))
+    wandb_export.send("wandb://team/heart", ENDED, tmp_path, CONFIGURATION)
+    accuracies = [(step, values.get("server-evaluate/accuracy")) for step, values in run.history]
+    assert accuracies == [(1, 0.5), (2, 0.6), (3, 0.7)]
 
 
 async def test_many_metrics_fit_into_mlflows_requests(tmp_path: pathlib.Path) -> None:
