@@ -15,6 +15,7 @@ from typing import Any, Final
 from flwr.app import ConfigRecord, Context, Error, Message, RecordDict
 
 from edge_agent.client import shutdown
+from federation.api import error_codes
 from federation.apps import owner_settings, tracebacks
 from federation.flower import host, secret_seeds
 from federation.telemetry import logs
@@ -113,12 +114,12 @@ class Worker:
             text = self._app_code.describe(exit_call)
             call = f"exit {text}" if text and text == self._app_code.substitute else f"exit({exit_call.code})"
             return self._report_failure(
-                message, exit_call, host.ERROR_APP_CRASHED, f"the ClientApp called {call}"
+                message, exit_call, error_codes.APP_CRASHED, f"the ClientApp called {call}"
             )
         except KeyboardInterrupt:
             raise
         except BaseException as error:  # a user's app may raise anything
-            return self._report_failure(message, error, host.ERROR_APP_RAISED, self._format_reason(error))
+            return self._report_failure(message, error, error_codes.APP_RAISED, self._format_reason(error))
         if isinstance(reply, Answer):  # the failure of a rank, or a reply that lost undeclared records
             return reply
         if not isinstance(reply, Message):
@@ -126,16 +127,16 @@ class Worker:
             reason = (
                 f"the ClientApp returned {type(reply).__name__} to a {message_type} message, not a Message"
             )
-            return Answer(_build_error_reply(message, host.ERROR_APP_RAISED, reason))
+            return Answer(_build_error_reply(message, error_codes.APP_RAISED, reason))
         answered = reply.metadata.reply_to_message_id
         if answered != message.metadata.message_id:
             reason = f"the ClientApp answered message {answered!r} instead of {message.metadata.message_id!r}"
-            return Answer(_build_error_reply(message, host.ERROR_APP_RAISED, reason))
+            return Answer(_build_error_reply(message, error_codes.APP_RAISED, reason))
         return Answer(reply)
 
     def replace_unsendable(self, message: Message, error: Exception) -> Message:
         """Return an error reply in place of a reply that cannot be sent."""
-        return _build_error_reply(message, host.ERROR_APP_RAISED, self._format_reason(error))
+        return _build_error_reply(message, error_codes.APP_RAISED, self._format_reason(error))
 
     def _format_reason(self, error: BaseException) -> str:
         """Use Flower's format, because apps and strategies read it."""

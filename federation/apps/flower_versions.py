@@ -20,7 +20,7 @@ NIGHTLY: Final = "flwr-nightly"
 PACKAGES: Final = (RELEASE, NIGHTLY)
 """Both provide the module `flwr`."""
 
-TESTED: Final = ("1.41", "1.42")
+TESTED: Final = ("1.47",)
 """The minor versions that pyproject.toml allows. Any other must pass `federation.flower.self_test`."""
 
 OLDEST_LOCKED: Final = "1.42.0"

@@ -22,7 +22,6 @@ import numpy as np
 from flwr.app import Context, RecordDict
 from flwr.app.exception import AppExitException
 from flwr.clientapp import ClientApp
-from flwr.common.constant import ErrorCode
 from flwr.proto.node_pb2 import NodeInfo as NodeInfo
 from flwr.serverapp import ServerApp
 from flwr.supercore import telemetry
@@ -43,13 +42,6 @@ _ERROR_CHARACTERS: Final = 400
 
 SERVER_NODE_ID: Final = 1
 """The node id of a ServerApp, as for the SuperLink. Flower's legacy start_grid accepts no other."""
-
-# The codes of error replies that apps expect.
-ERROR_APP_RAISED: Final = ErrorCode.CLIENT_APP_RAISED_EXCEPTION  # the reason is the exception's type and text
-ERROR_EXPIRED: Final = ErrorCode.MESSAGE_UNAVAILABLE  # the message's time to live has passed
-ERROR_REPLY_UNAVAILABLE: Final = ErrorCode.REPLY_MESSAGE_UNAVAILABLE
-ERROR_NODE_GONE: Final = ErrorCode.NODE_UNAVAILABLE
-ERROR_APP_CRASHED: Final = ErrorCode.CLIENT_APP_CRASHED  # the process died
 
 
 class AppNotLoadable(Exception):

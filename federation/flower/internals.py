@@ -36,7 +36,7 @@ class Use(NamedTuple):
 PRIVATE_IMPORTS: Final = (
     Use("flwr.app.exception", ("AppExitException",)),
     Use("flwr.app.message.message", ("make_message",)),
-    Use("flwr.common.constant", ("ErrorCode", "MessageTypeLegacy")),
+    Use("flwr.common.constant", ("MessageTypeLegacy",)),
     Use("flwr.common.secure_aggregation.secaggplus_constants", ("RECORD_KEY_CONFIGS",)),
     Use("flwr.compat.common", ("recorddict_compat",)),
     Use("flwr.compat.common.recorddict_compat", ("EMPTY_TENSOR_KEY",)),

@@ -14,9 +14,10 @@ from typing import Any, TypeAlias, cast
 from flwr.app import Array, ArrayRecord, ConfigRecord, Error, Message, Metadata, MetricRecord, RecordDict
 from flwr.app.message.message import make_message
 from flwr.common import GetParametersIns
-from flwr.common.constant import ErrorCode, MessageTypeLegacy
+from flwr.common.constant import MessageTypeLegacy
 from flwr.compat.common import recorddict_compat
 
+from federation.api import error_codes
 from federation.flower import arrays as flower_arrays
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
@@ -388,6 +389,4 @@ def with_content(reply: Message, content: RecordDict) -> Message:
 
 def refused(reply: Message, reason: str) -> Message:
     """Return an error reply in place of a reply that cannot be used."""
-    return make_message(
-        _copy(reply.metadata), error=Error(code=ErrorCode.REPLY_MESSAGE_UNAVAILABLE, reason=reason)
-    )
+    return make_message(_copy(reply.metadata), error=Error(code=error_codes.REPLY_REFUSED, reason=reason))

@@ -14,7 +14,8 @@ from flwr.clientapp import ClientApp
 from flwr.common import Code, Parameters
 from flwr.compat.common import recorddict_compat
 
-from federation.flower import host, messages, watch
+from federation.api import error_codes
+from federation.flower import messages, watch
 from federation.wire import hanse_pb2 as pb
 
 _OLDER_NAMES: Final = {MessageType.TRAIN: "fit", MessageType.EVALUATE: "evaluate"}
@@ -52,7 +53,7 @@ def adapted(app: ClientApp) -> Callable[[Message, Context], Message]:
             return reply
         status = reply.content[f"{method}res.status"]
         if status["code"] != Code.OK.value:
-            return Message(Error(host.ERROR_APP_RAISED, str(status["message"])), reply_to=message)
+            return Message(Error(error_codes.APP_RAISED, str(status["message"])), reply_to=message)
         if method == "evaluate":
             evaluation = recorddict_compat.recorddict_to_evaluateres(reply.content)
             metrics = _metrics({**evaluation.metrics, "loss": evaluation.loss}, evaluation.num_examples)

@@ -19,9 +19,9 @@ from flwr.app import Message, RecordDict
 from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.journal import entries, masked_attempts, replay
 from coordinator.aggregator.masked import rounding, shared_noise, strategies, supervision, updates
-from coordinator.aggregator.rounds import events, instructions, sentences
+from coordinator.aggregator.rounds import events, sentences
 from coordinator.aggregator.serverapp import grid, observer
-from federation.api import gate_terms
+from federation.api import error_codes, gate_terms
 from federation.api import sentences as api_sentences
 from federation.api.statuses import reasons
 from federation.flower import messages as flower_messages
@@ -33,7 +33,7 @@ from federation.wire.streams import outbox
 _Answer = TypeVar("_Answer", bound=messages.Message)
 
 _NO_REPLY = "no reply before the deadline"
-_OF_THE_HUB = (instructions.NODE_UNAVAILABLE, instructions.MESSAGE_EXPIRED)
+_OF_THE_HUB = (error_codes.NODE_UNAVAILABLE, error_codes.MESSAGE_EXPIRED)
 _WHY_NO_OWN_ARRAYS = {
     messages.Capability.UNKNOWN: "the gate had version 0.2.0 at the start",
     messages.Capability.AVERAGES: "the dataset is private",
@@ -65,7 +65,7 @@ class _Attempt:
             batch_ids=(*self.recorded.batch_ids, batch_id), step=self.step
         )
 
-    def fail(self, node: int, why: str, code: int = instructions.REPLY_REFUSED) -> None:
+    def fail(self, node: int, why: str, code: int = error_codes.REPLY_REFUSED) -> None:
         self.failures.setdefault(node, (code, why))
 
 
@@ -411,7 +411,7 @@ class MaskedGrid(grid.HanseGrid):
             except messages.StepRefusedError as refusal:
                 attempt.fail(self._member_nodes[member], str(refusal))
         for member in requests.keys() - answers.keys():
-            attempt.fail(self._member_nodes[member], _NO_REPLY, instructions.MESSAGE_EXPIRED)
+            attempt.fail(self._member_nodes[member], _NO_REPLY, error_codes.MESSAGE_EXPIRED)
         return answers
 
     def _skip_errors(self, attempt: _Attempt, replies: Iterable[Message]) -> Iterable[tuple[int, Message]]:
@@ -420,7 +420,7 @@ class MaskedGrid(grid.HanseGrid):
             node = reply.metadata.src_node_id
             if reply.has_error():
                 why = (reply.error.reason or "").removeprefix(f"{self._clusters[node]}: ")
-                code = reply.error.code if reply.error.code in _OF_THE_HUB else instructions.REPLY_REFUSED
+                code = reply.error.code if reply.error.code in _OF_THE_HUB else error_codes.REPLY_REFUSED
                 attempt.fail(node, why, code)
             else:
                 yield self._member_nodes.index(node), reply

@@ -16,6 +16,7 @@ from typing import Any, Final
 from coordinator.aggregator.recording import client_stops, round_metrics
 from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.updates import drift, measurements
+from federation.api import error_codes
 from federation.api.owner_rules import release, release_words
 from federation.api.statuses import failures, reasons
 from federation.models import app_metrics, metric_noise, round_history
@@ -337,13 +338,13 @@ class Assembler:
         """Return the outcome and the message for an error that the app received."""
         text = error.reason.removeprefix(f"{cluster}: ")
         match error.code:
-            case instructions.REPLY_REFUSED:
+            case error_codes.REPLY_REFUSED:
                 return _REFUSED.value, text
             case release.STOPPED_CODE:
                 return reasons.ClusterReason.REPLY_STOPPED.value, text
-            case instructions.MESSAGE_EXPIRED:
+            case error_codes.MESSAGE_EXPIRED:
                 return reasons.ClusterReason.DEADLINE_EXCEEDED.value, text
-            case instructions.NODE_UNAVAILABLE:
+            case error_codes.NODE_UNAVAILABLE:
                 # Flower's errors and stored journals have only text. It begins with the reason of a removal.
                 word, _, detail = text.partition(": ")
                 return (word, detail) if word in _REASONS else (reasons.ClusterReason.LINK_LOST.value, text)

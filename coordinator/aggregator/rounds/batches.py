@@ -23,7 +23,7 @@ from coordinator.aggregator.rounds import (
 )
 from coordinator.aggregator.rounds.instructions import WhyDiscarded
 from coordinator.aggregator.rounds.transitions import MessageFact, RunFact
-from federation.api import training
+from federation.api import error_codes, training
 from federation.api.owner_rules import release
 from federation.api.statuses import failures, reasons
 
@@ -496,7 +496,7 @@ class Batches(records.Ledger):
                     node.newest_counted, node.has_trained = max(node.newest_counted, message.number), True
             case events.Refused(reason=reason, message=text):
                 why = f"its reply was refused, {reason}: {sentences.brief(text)}"
-                error = instructions.Error(instructions.REPLY_REFUSED, f"{node.name}: {why}")
+                error = instructions.Error(error_codes.REPLY_REFUSED, f"{node.name}: {why}")
                 self._settle(message, fact, error, why, violation=reason)
                 refused = reasons.ClusterReason.UPDATE_REFUSED
                 self._report_cluster(
@@ -628,7 +628,7 @@ class Batches(records.Ledger):
             self._check_batch(batch)
 
     def _expire(self, message: records.MessageRecord, why: str) -> None:
-        error = instructions.Error(instructions.MESSAGE_EXPIRED, f"{self._node(message.node).name}: {why}")
+        error = instructions.Error(error_codes.MESSAGE_EXPIRED, f"{self._node(message.node).name}: {why}")
         self._settle(message, MessageFact.EXPIRED, error, why)
         self._report_overdue(message, why)
         if not message.batch.waits:  # otherwise when its batch is closed, which records the result
@@ -677,7 +677,7 @@ def _describe_error(error: events.Errored) -> tuple[reasons.ClusterReason, str]:
 
 
 def _make_unavailable_error(node: records.NodeRecord, why: str) -> instructions.Error:
-    return instructions.Error(instructions.NODE_UNAVAILABLE, f"{node.name}: {why}")
+    return instructions.Error(error_codes.NODE_UNAVAILABLE, f"{node.name}: {why}")
 
 
 def _to_fact(verdict: events.Verdict) -> MessageFact:

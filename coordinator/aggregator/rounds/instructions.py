@@ -7,11 +7,6 @@ import enum
 
 from federation.api.statuses import reasons
 
-# Flower's error codes (flwr.app.error.ErrorCode), written out so that this package needs no flwr.
-REPLY_REFUSED = 4  # "reply message unavailable": the node answered, but the reply was not acceptable
-MESSAGE_EXPIRED = 3
-NODE_UNAVAILABLE = 5
-
 
 class WhyDiscarded(enum.StrEnum):
     UNKNOWN_MESSAGE = "UnknownMessage"

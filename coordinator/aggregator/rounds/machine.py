@@ -63,6 +63,7 @@ from coordinator.aggregator.rounds import (
     transitions,
 )
 from coordinator.aggregator.rounds.transitions import MessageFact, NodeFact, RunFact
+from federation.api import error_codes
 from federation.api.statuses import cluster_reasons, reasons
 
 RESUMED_GRACE_SECONDS = 15.0
@@ -340,7 +341,7 @@ class RoundMachine(batches.Batches):
         self._report_cluster(
             node, reasons.ClusterState.LOST, reasons.ClusterReason.LINK_LOST, f"{node.name}: {node.why}"
         )
-        self._end_open_messages(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
+        self._end_open_messages(node, MessageFact.NODE_GONE, error_codes.NODE_UNAVAILABLE, node.why)
 
     def _remove(self, node: records.NodeRecord, fact: NodeFact, reason: str, message: str) -> None:
         was_removed = node.removed
@@ -355,7 +356,7 @@ class RoundMachine(batches.Batches):
             state = reasons.ClusterState.LEFT if gone_by_will else reasons.ClusterState.FAILED
             self._report_cluster(node, state, reason, message)
         self._drop_late_replies(node)
-        self._end_open_messages(node, MessageFact.NODE_GONE, instructions.NODE_UNAVAILABLE, node.why)
+        self._end_open_messages(node, MessageFact.NODE_GONE, error_codes.NODE_UNAVAILABLE, node.why)
 
     def _on_stop_asked(self, reason: str, message: str) -> None:
         was_live = self._is_live

@@ -27,10 +27,11 @@ from flwr.app import ArrayRecord, ConfigRecord, Context, Error, Message, MetricR
 from edge_agent.client import config as client_config
 from edge_agent.client import shutdown
 from edge_agent.client.local_results import personal_evaluations
+from federation.api import error_codes
 from federation.api.statuses import kept_models as api
 from federation.apps import bundle
 from federation.apps import lock as locks
-from federation.flower import host, model_files
+from federation.flower import model_files
 from federation.models import cards, personal_state, stored_models
 from federation.serving import table_imports
 from federation.system import durable, version
@@ -259,7 +260,7 @@ class KeptModels:
 
 
 def _refuse(message: Message, reason: str) -> Message:
-    return Message(Error(code=host.ERROR_APP_RAISED, reason=reason), reply_to=message)
+    return Message(Error(code=error_codes.APP_RAISED, reason=reason), reply_to=message)
 
 
 def _copy_message(message: Message) -> Message:

@@ -26,10 +26,10 @@ from flwr.app import Context, Error, Message, RecordDict
 from edge_agent.client import worker
 from edge_agent.client.connection import app_output
 from edge_agent.client.ranks import agreement, channel, launcher
+from federation.api import error_codes
 from federation.api.statuses import reasons
 from federation.apps import declared_records, scripts
 from federation.apps import errors as app_errors
-from federation.flower import host
 from federation.flower import messages as flower_messages
 from federation.runtime import interface
 from federation.telemetry import logs
@@ -90,7 +90,7 @@ class RankGroup:
             return worker.Answer(reply, failure.traceback)
         trains = message.metadata.message_type.partition(".")[0] == "train"
         if trains and not all(result.has_joined for result, _ in results.values()):
-            return Message(Error(host.ERROR_APP_RAISED, NO_PROCESS_GROUP), reply_to=message)
+            return Message(Error(error_codes.APP_RAISED, NO_PROCESS_GROUP), reply_to=message)
         first, *others = (results[rank][0].summary for rank in sorted(results))
         for warning in self._comparison.find_warnings(first, others):
             app_output.warn(self._output, warning)

@@ -20,6 +20,7 @@ from edge_agent.client.health import garbage
 from edge_agent.client.ranks import agreement, channel, stacks
 from edge_agent.client.replies import error_texts
 from edge_agent.client.state import app_generators, saved_generators
+from federation.api import error_codes
 from federation.apps import breakpoints, declared_records
 from federation.apps import errors as app_errors
 from federation.flower import host, older_clients, randomness
@@ -163,7 +164,7 @@ class _Rank:
         except flower_messages.MessageNotRepresentable as problem:
             log.error("reply cannot be sent", detail=str(problem))
             reason = f"{type(problem).__name__}: {self._app_code.describe(problem)}"
-            return channel.Result(error=reason, error_code=host.ERROR_APP_RAISED), []
+            return channel.Result(error=reason, error_code=error_codes.APP_RAISED), []
         summary = agreement.summarize(answer.reply.content)
         if self._noise.protects:  # each rank adds its own noise to the weights
             summary = agreement.Summary(summary.metrics)

@@ -17,7 +17,7 @@ from coordinator.aggregator.driver import mailbox
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events
 from edge_agent.client import config
-from federation.api import training
+from federation.api import error_codes, training
 from federation.api.statuses import reasons
 from federation.flower import host
 from federation.system.version import VERSION
@@ -212,7 +212,7 @@ def test_state_is_kept_between_messages(federation: fakes.Federation) -> None:
         replies += federation.grid.send_and_receive(messages(model(1), ("zurich",), "query"))
         reports.append(federation.cluster_progress("zurich"))
     assert replies[0].content["count"]["n"] == 0  # type: ignore[index]
-    assert replies[1].error.code == host.ERROR_APP_RAISED
+    assert replies[1].error.code == error_codes.APP_RAISED
     assert "the second one fails" in str(replies[1].error.reason)
     assert replies[2].content["count"]["n"] == 2  # type: ignore[index]
     assert [entry.reason for entry in reports] == ["", "ClientAppFailed", ""]
@@ -222,8 +222,8 @@ def test_state_is_kept_between_messages(federation: fakes.Federation) -> None:
 @pytest.mark.parametrize(
     "raised, code, text",
     [
-        (SystemExit(3), host.ERROR_APP_CRASHED, "exit(3)"),
-        (GeneratorExit("x"), host.ERROR_APP_RAISED, "GeneratorExit"),
+        (SystemExit(3), error_codes.APP_CRASHED, "exit(3)"),
+        (GeneratorExit("x"), error_codes.APP_RAISED, "GeneratorExit"),
     ],
 )
 def test_an_app_that_ends_itself_is_an_error_reply(
@@ -277,7 +277,7 @@ def test_refused_updates_name_cluster_tensor_and_reason(tmp_path: Path) -> None:
             )
             by_node = {reply.metadata.src_node_id: reply for reply in replies}
             refused = by_node[fakes.node("geneva")].error
-            assert refused.code == host.ERROR_REPLY_UNAVAILABLE
+            assert refused.code == error_codes.REPLY_REFUSED
             assert f"geneva: its reply was refused, {reason}" in str(refused.reason)
             assert by_node[fakes.node("zurich")].has_content()
             report = federation.cluster_progress("geneva")
@@ -309,7 +309,7 @@ def test_a_client_that_vanishes_costs_its_own_reply(tmp_path: Path) -> None:
             replies = pending.result()
         gate.set()
         by_node = {reply.metadata.src_node_id: reply for reply in replies}
-        assert by_node[fakes.node("geneva")].error.code == host.ERROR_NODE_GONE
+        assert by_node[fakes.node("geneva")].error.code == error_codes.NODE_UNAVAILABLE
         assert by_node[fakes.node("zurich")].has_content()
         assert (
             federation.cluster_progress("geneva").state,

@@ -27,11 +27,11 @@ from coordinator.aggregator.exchange import servicer
 from coordinator.aggregator.journal import entries as journal_entries
 from coordinator.aggregator.journal import reader
 from coordinator.aggregator.resume import call_history
-from coordinator.aggregator.rounds import events, instructions
+from coordinator.aggregator.rounds import events
 from coordinator.aggregator.rounds import machine as rounds
 from coordinator.aggregator.serverapp import grid
 from coordinator.aggregator.updates import checks, verification
-from federation.api import training
+from federation.api import error_codes, training
 from federation.flower import host, messages
 from federation.trust import identity as identities
 from federation.wire import denials
@@ -440,7 +440,7 @@ async def test_a_spoilt_reply_is_its_senders_error_only(rig: ExchangeServer, spo
     """The batch closes with an error reply for the attacker. There is no deadline that would close it."""
     _, bad = await one_bad_one_good(rig, spoil)
     assert bad.has_error()
-    assert bad.error.code == instructions.REPLY_REFUSED
+    assert bad.error.code == error_codes.REPLY_REFUSED
 
 
 async def test_nobody_speaks_for_another_node(rig: ExchangeServer) -> None:

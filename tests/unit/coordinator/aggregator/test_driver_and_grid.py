@@ -15,6 +15,7 @@ from coordinator.aggregator.journal import entries
 from coordinator.aggregator.resume import call_history
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import grid
+from federation.api import error_codes
 from federation.api.statuses import reasons
 from federation.flower import host, messages
 from federation.wire.encoding import codec
@@ -163,7 +164,7 @@ def test_a_node_that_is_not_there_is_an_error_reply(driving: fakes.Driving) -> N
     replies = driving.grid.send_and_receive([ask(A), Message(RecordDict(), 77, "train")])
     assert sorted(reply.has_error() for reply in replies) == [False, True]
     (error,) = (reply.error for reply in replies if reply.has_error())
-    assert error.code == host.ERROR_NODE_GONE
+    assert error.code == error_codes.NODE_UNAVAILABLE
 
 
 def test_the_timeout_means_fewer_replies(driving: fakes.Driving) -> None:
@@ -212,7 +213,7 @@ def test_time_to_live_ends_a_message(driving: fakes.Driving) -> None:
         assert driving.sessions[A].arrived.wait()
         driving.on_loop(lambda: driving.driver.handle(events.TimePassed(5.0)))
         (reply,) = pending.result()
-    assert reply.error.code == host.ERROR_EXPIRED
+    assert reply.error.code == error_codes.MESSAGE_EXPIRED
 
 
 def test_a_round_may_last_longer_than_flowers_twelve_hours() -> None:
@@ -267,7 +268,7 @@ def test_only_batches_of_several_are_judged(driving: fakes.Driving, number: int,
                 pending.result()
             assert caught.value.reason == "QuorumLost"
         else:
-            assert pending.result()[0].error.code == host.ERROR_REPLY_UNAVAILABLE
+            assert pending.result()[0].error.code == error_codes.REPLY_REFUSED
 
 
 def test_the_end_reaches_every_waiting_thread_through_except_exception(driving: fakes.Driving) -> None:

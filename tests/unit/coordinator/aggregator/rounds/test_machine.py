@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from coordinator.aggregator import final_report
 from coordinator.aggregator.rounds import batches, events, instructions, transitions
 from coordinator.aggregator.rounds import machine as rounds
-from federation.api import training
+from federation.api import error_codes, training
 from federation.api.statuses import ending_words, reasons
 from tests.fakes.round_machines import OK, RULES, machine_of, only, push, reply
 
@@ -326,13 +326,13 @@ def test_second_loss_of_a_link_begins_a_new_grace():
     machine.handle(events.NodeConnected(3, 5), events.LinkLost(3, 6))
     assert not only(machine.handle(events.TimePassed(11)), instructions.SettleMessage)
     output = machine.handle(events.TimePassed(16))
-    assert only(output, instructions.SettleMessage)[0].outcome.code == instructions.NODE_UNAVAILABLE
+    assert only(output, instructions.SettleMessage)[0].outcome.code == error_codes.NODE_UNAVAILABLE
 
 
 def test_unknown_node_answers_with_error_5():
     """An app may address a node that never was."""
     output = machine_of(3).handle(push("q", ("a", 99), kind=events.Kind.QUERY))
-    assert only(output, instructions.SettleMessage)[0].outcome.code == instructions.NODE_UNAVAILABLE
+    assert only(output, instructions.SettleMessage)[0].outcome.code == error_codes.NODE_UNAVAILABLE
 
 
 def test_stopped_training_ends_every_call():
