@@ -7,7 +7,7 @@ metadata:
     app.kubernetes.io/name: hanse
     app.kubernetes.io/part-of: hanse
   annotations:
-    hanse.dev/version: 0.13.0
+    hanse.dev/version: 0.14.0
 spec:
   group: hanse.dev
   names:

@@ -95,7 +95,7 @@ spec:
           containers:
             - name: retrain
               # Set this to the coordinator image in your registry.
-              image: hanse/coordinator:0.13.0
+              image: hanse/coordinator:0.14.0
               command:
                 - hanse
                 - trainings

@@ -2,6 +2,6 @@
 apiVersion: v2
 name: hanse-hub
 description: 'The hub of a federation: Hanse''s coordinator and its door.'
-version: 0.13.0
-appVersion: 0.13.0
+version: 0.14.0
+appVersion: 0.14.0
 kubeVersion: '>=1.31.0-0'

@@ -1,4 +1,4 @@
-"""The tags of `make images`, such as `0.13.0-3fa9c1d2e4b5-amd64`: version, hash of the source, architectures.
+"""The tags of `make images`, such as `0.14.0-3fa9c1d2e4b5-amd64`: version, hash of the source, architectures.
 
 A node keeps an image whose tag it knows, so changed content needs another tag. The clone remembers which tag
 it has pushed to each registry, and `hanse install` takes it from there.

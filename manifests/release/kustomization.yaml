@@ -5,12 +5,12 @@ kind: Component
 images:
   - name: hanse/coordinator
     newName: registry.example/hanse/coordinator
-    newTag: 0.13.0
+    newTag: 0.14.0
   - name: hanse/edge-agent
     newName: registry.example/hanse/edge-agent
-    newTag: 0.13.0
+    newTag: 0.14.0
   - name: hanse/client
     newName: registry.example/hanse/client
-    newTag: 0.13.0
+    newTag: 0.14.0
 configurations:
   - image-fields.yaml

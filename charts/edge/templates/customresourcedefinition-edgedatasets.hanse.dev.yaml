@@ -9,7 +9,7 @@ metadata:
     app.kubernetes.io/part-of: hanse
 {{- with .Values.commonLabels }}{{ toYaml . | nindent 4 }}{{- end }}
   annotations:
-    hanse.dev/version: 0.13.0
+    hanse.dev/version: 0.14.0
     argocd.argoproj.io/sync-options: Prune=false,Delete=false
     helm.sh/resource-policy: keep
     kustomize.toolkit.fluxcd.io/prune: disabled

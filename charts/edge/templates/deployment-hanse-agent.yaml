@@ -28,7 +28,7 @@ spec:
         istio.io/dataplane-mode: none
 {{- with merge (dict) (or .Values.podLabels dict) (or .Values.commonLabels dict) (dig "labels" dict (or .Values.podDefaults dict)) }}{{ toYaml . | nindent 8 }}{{- end }}
       annotations:
-        hanse.dev/version: 0.13.0
+        hanse.dev/version: 0.14.0
         linkerd.io/inject: disabled
         kubectl.kubernetes.io/default-container: agent
 {{- with merge (dict) (or .Values.podAnnotations dict) (dig "annotations" dict (or .Values.podDefaults dict)) }}{{ toYaml . | nindent 8 }}{{- end }}

@@ -28,7 +28,7 @@ spec:
         istio.io/dataplane-mode: none
       annotations:
         # The admission policy hanse-keep-agent compares it with the version of the resource definitions.
-        hanse.dev/version: 0.13.0
+        hanse.dev/version: 0.14.0
         linkerd.io/inject: disabled
         kubectl.kubernetes.io/default-container: agent
     spec:

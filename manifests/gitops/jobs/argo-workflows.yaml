@@ -62,5 +62,5 @@ spec:
         parameters:
           - name: model
       container:
-        image: hanse/coordinator:0.13.0
+        image: hanse/coordinator:0.14.0
         command: [echo, "{{inputs.parameters.model}}"]

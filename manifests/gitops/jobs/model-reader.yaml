@@ -22,7 +22,7 @@ spec:
       type: RuntimeDefault
   containers:
     - name: reader
-      image: hanse/coordinator:0.13.0
+      image: hanse/coordinator:0.14.0
       command: [python3, -c, import time; time.sleep(3600)]
       volumeMounts:
         - name: models

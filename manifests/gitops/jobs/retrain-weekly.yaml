@@ -69,7 +69,7 @@ spec:
               type: RuntimeDefault
           containers:
             - name: retrain
-              image: hanse/coordinator:0.13.0
+              image: hanse/coordinator:0.14.0
               command:
                 - hanse
                 - trainings

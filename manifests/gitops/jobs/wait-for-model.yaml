@@ -56,7 +56,7 @@ spec:
           type: RuntimeDefault
       initContainers:
         - name: wait
-          image: hanse/coordinator:0.13.0
+          image: hanse/coordinator:0.14.0
           command: [sh, -c, 'hanse watch "$TRAINING" --quiet --output json > /result/training.json']
           env:
             - name: TRAINING
@@ -79,7 +79,7 @@ spec:
               drop: [ALL]
       containers:
         - name: pass-on
-          image: hanse/coordinator:0.13.0
+          image: hanse/coordinator:0.14.0
           command:
             - python3
             - -c

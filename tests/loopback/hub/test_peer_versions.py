@@ -118,7 +118,6 @@ async def test_older_aggregator_is_refused_and_replaced(hub: LocalHub, monkeypat
 
 
 async def test_agent_waits_for_an_older_hub_to_be_upgraded(scripted_hub, tmp_path: pathlib.Path) -> None:
-    """A hub that reports no version is one of 0.12.0."""
     the_hub, address = scripted_hub
     edge = agent_link.RunningAgent(tmp_path, the_hub, address)
     enrollment = await edge.enroll()
@@ -136,7 +135,7 @@ async def test_agent_waits_for_an_older_hub_to_be_upgraded(scripted_hub, tmp_pat
     async def upgrade_hub() -> None:
         await waiting.until_async(lambda: any(TOO_OLD in line.get("error", "") for line in lines))
         assert not link.connected
-        the_hub.version = ""
+        the_hub.version = PREVIOUS
         await waiting.until_async(lambda: link.connected)
 
     the_hub.version = TOO_OLD

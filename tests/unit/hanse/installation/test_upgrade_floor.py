@@ -16,10 +16,10 @@ from hanse.installation import upgrades
 from tests.fakes import sandbox_host
 
 REQUEST = joining.Request("hub.example:443", "hanse_abcdefgh." + "x" * 43, "sha256:" + "ab" * 32, "zurich")
-REFUSAL = r"runs Hanse 0\.11\.0, and 0\.13\.\d+ upgrades only 0\.12\.0 or later; first upgrade it to 0\.12\.0"
+REFUSAL = r"runs Hanse 0\.12\.0, and 0\.14\.\d+ upgrades only 0\.13\.0 or later; first upgrade it to 0\.13\.0"
 
 
-@pytest.mark.parametrize("tag", ["", "latest", "0.12.0", "0.12.3-3fa9c1d2e4b5-amd64", "0.13.0", "0.14.0"])
+@pytest.mark.parametrize("tag", ["", "latest", "0.13.0", "0.13.3-3fa9c1d2e4b5-amd64", "0.14.0", "0.15.0"])
 def test_new_or_supported_installation_passes(tag: str) -> None:
     assert upgrades.check_installed("hub", tag) is None
 
@@ -32,7 +32,7 @@ def test_much_older_installation_is_told_to_upgrade_step_by_step() -> None:
 def store_with_older_image(manifests: list[dict]) -> memory.MemoryStore:
     (deployment,) = (manifest for manifest in manifests if manifest["kind"] == "Deployment")
     container = deployment["spec"]["template"]["spec"]["containers"][0]
-    container["image"] = f"{container['image'].rpartition(':')[0]}:0.11.0"
+    container["image"] = f"{container['image'].rpartition(':')[0]}:0.12.0"
     return memory.MemoryStore([deployment, *(item for item in manifests if item["kind"] == "ConfigMap")])
 
 
@@ -58,6 +58,6 @@ def test_join_refuses_an_older_standalone_edge(tmp_path_factory, monkeypatch) ->
     machine_joining.prepare_foreground(planned)
     status_file = planned.machine.at.agent_status
     status_file.parent.mkdir(parents=True, exist_ok=True)
-    status_file.write_text(agent_status.AgentStatus(version="0.11.0").model_dump_json())
+    status_file.write_text(agent_status.AgentStatus(version="0.12.0").model_dump_json())
     with pytest.raises(Refused, match=REFUSAL):
         machine_joining.plan(REQUEST, in_foreground=True)

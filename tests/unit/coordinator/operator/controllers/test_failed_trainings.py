@@ -89,7 +89,7 @@ async def test_a_retry_demands_its_journal_only_until_it_has_resumed(scene: Scen
 
 @pytest.mark.parametrize(
     ("hanse", "is_older"),
-    [("0.12.3", True), (version.VERSION, False), ("10.0.0", False), ("<b>", True)],
+    [("0.13.3", True), (version.VERSION, False), ("10.0.0", False), ("<b>", True)],
 )
 async def test_the_status_shows_an_older_aggregator(scene: Scene, hanse: str, is_older: bool) -> None:
     await scene.apply()

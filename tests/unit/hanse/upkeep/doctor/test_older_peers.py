@@ -1,4 +1,4 @@
-"""Before an upgrade to 0.13, doctor lists what the new hub would refuse."""
+"""Before an upgrade to 0.14, doctor lists what the new hub would refuse."""
 
 import pytest
 
@@ -34,7 +34,7 @@ def service(name: str, *, at_edges: bool = True, **images: str) -> dict:
     }
 
 
-def judge(hub="0.12.0", clusters=(), trainings=(), services=()) -> list[tuple[findings.Result, str]]:
+def judge(hub="0.13.0", clusters=(), trainings=(), services=()) -> list[tuple[findings.Result, str]]:
     return [
         (finding.result, finding.text.partition(": ")[2] or finding.text)
         for finding in older_peers.judge(hub, clusters, trainings, services)
@@ -43,13 +43,13 @@ def judge(hub="0.12.0", clusters=(), trainings=(), services=()) -> list[tuple[fi
 
 def test_members_with_an_older_agent_are_listed_with_their_versions() -> None:
     clusters = [
-        edge("basel", "0.11.0"),
-        edge("bern", "0.12.0"),
+        edge("basel", "0.12.0"),
+        edge("bern", "0.13.0"),
         edge("chur", "0.9.0", "Pending"),
         edge("geneva", "0.2.0", "Expelled"),
         {"metadata": {"name": "invited"}, "spec": {}},
     ]
-    assert judge(clusters=clusters) == [(findings.Result.FAILED, "basel (0.11.0), chur (0.9.0)")]
+    assert judge(clusters=clusters) == [(findings.Result.FAILED, "basel (0.12.0), chur (0.9.0)")]
 
 
 def test_unfinished_trainings_with_an_older_aggregator_or_image_are_listed() -> None:
@@ -57,20 +57,20 @@ def test_unfinished_trainings_with_an_older_aggregator_or_image_are_listed() -> 
         training("running", "Running", is_outdated=True),
         training("current", "Running"),
         training(
-            "pinned", "Suspended", "registry.example:5000/hanse/aggregator-torch:0.11.0-3fa9c1d2e4b5-amd64"
+            "pinned", "Suspended", "registry.example:5000/hanse/aggregator-torch:0.12.0-3fa9c1d2e4b5-amd64"
         ),
-        training("pinned-well", "Running", "hanse/aggregator-sklearn:0.12.0"),
+        training("pinned-well", "Running", "hanse/aggregator-sklearn:0.13.0"),
         training("ended", "Completed", "hanse/aggregator-torch:0.9.0"),
     ]
     assert judge(trainings=trainings) == [(findings.Result.FAILED, "cardiology/pinned, cardiology/running")]
 
 
 def test_aggregator_of_the_previous_version_is_not_listed_after_the_upgrade() -> None:
-    assert judge("0.13.0", trainings=[training("running", "Running", "team/own:1", is_outdated=True)]) == []
+    assert judge("0.14.0", trainings=[training("running", "Running", "team/own:1", is_outdated=True)]) == []
 
 
 def test_versions_that_edges_serve_from_an_older_image_are_listed() -> None:
-    old, new = "hanse/aggregator-torch:0.10.0", "hanse/aggregator-torch:0.12.0"
+    old, new = "hanse/aggregator-torch:0.10.0", "hanse/aggregator-torch:0.13.0"
     services = [service("risk", accepted=old, offered=new), service("central", at_edges=False, model=old)]
     assert judge(services=services) == [(findings.Result.FAILED, "cardiology/risk version 1")]
 
