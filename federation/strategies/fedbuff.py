@@ -147,12 +147,14 @@ class FedBuff(FedAvg):
         train_config: ConfigRecord | None = None,
         evaluate_config: ConfigRecord | None = None,
         evaluate_fn: Evaluate | None = None,
+        should_stop: Callable[[int, Result], bool] | None = None,
         checkpoints: Checkpoints | None = None,
     ) -> Result:
         """Make `num_rounds` versions of the model. A version corresponds to a round of Flower's other
         strategies.
 
         timeout: how many seconds a client may take for an update. Later updates are ignored.
+        should_stop: is called after each version, and makes it the last one by returning True.
 
         Raises: RuntimeError after too many error replies in a row.
         """
@@ -169,19 +171,25 @@ class FedBuff(FedAvg):
         else:
             self._ask_again(grid, timeout)
         saved_version = self._version
-        while self._version < num_rounds:
+        last_version = num_rounds
+        while self._version < last_version:
             if checkpoints is not None and self._version > saved_version and not self._buffer:
                 checkpoints.reached(self._version, result, tuple(self._asked))
                 saved_version = self._version
             self._fill(grid, train_config, timeout)
             for reply in self._next_replies(grid):
                 self._take(reply)
-                if len(self._buffer) < self.buffer_size or self._version == num_rounds:
+                if len(self._buffer) < self.buffer_size or self._version == last_version:
                     continue
+                previous_version = self._version
                 self._step(result)
                 self._evaluate_here(result, evaluate_fn)
-                if self._evaluates(num_rounds):
+                if is_evaluated := self._evaluates(num_rounds):
                     self._evaluate_there(grid, result, evaluate_config, timeout)
+                if should_stop and self._version > previous_version and should_stop(self._version, result):
+                    last_version = self._version
+                    if not is_evaluated:
+                        self._evaluate_there(grid, result, evaluate_config, timeout)
         log(INFO, "%s has made its last version", type(self).__name__)
         return result
 
