@@ -11,6 +11,7 @@ from coordinator.aggregator.rounds import refusal_remedies
 from coordinator.aggregator.serverapp import loading, observer
 from coordinator.models import divergence
 from federation.api import sentences
+from federation.api.owner_rules import release_words
 from federation.api.statuses import ending_words, failures, reasons
 from federation.api.statuses.reasons import UpdateViolation
 from federation.api.statuses.training_ending import EndingNotice, NoticeReason, build_notice
@@ -88,6 +89,12 @@ class Endings:
         last_round = self._observer.round or self._progress.current_round
         if about_model := self._observer.choice.sentence(last_round) or self._describe_older_model():
             yield build_notice(about_model)
+        if withholding := self._list_clusters_awaiting_the_last_round():
+            yield build_notice(
+                f"At {sentences.listed(withholding, 3)}, the metrics that leave only in round "
+                f"{self._progress.total_rounds} were never released, because the training stopped early. To "
+                f"get them, train for {self._progress.current_round} rounds without stopping early."
+            )
         if self._observer.first_model is not None and not self._observer.first_model.is_used:
             yield build_notice("spec.model.from had no effect, because the app sent no model.")
         if number := self._observer.round_without_examples:
@@ -96,6 +103,12 @@ class Endings:
             yield EndingNotice(reason=NoticeReason.NOT_EXACT)
         elif self._progress.has_restarted_script:
             yield build_notice(ending_words.SCRIPT_RESTARTED)
+
+    def _list_clusters_awaiting_the_last_round(self) -> list[str]:
+        if self._progress.current_round >= self._progress.total_rounds:
+            return []
+        notices = self._progress.recorder.gate_notices
+        return sorted(name for name in notices if release_words.AWAITING_THE_LAST_ROUND & {*notices[name]})
 
     def _check_participation(self) -> final_report.Finished | None:
         """Return the failure of a training whose app has returned although no cluster has worked for it."""

@@ -38,6 +38,8 @@ def check_form(
         yield api.Notice.FILTERED_UNDER_MASKS
     if header.message_type.partition(".")[0] == "query":
         yield api.Notice.QUERY_FILTERED
+    if request.metric_names and request.metric_names != release.app_metrics:
+        yield api.Notice.SOME_METRICS_POSTPONED
     if metrics:
         return
     if is_private and release.metrics is not api.MetricRounds.NEVER:  # the rule may have no release at all

@@ -52,6 +52,7 @@ class Notice(StrEnum):
     ROUNDED = "Rounded"
     METRICS_WITHHELD = "MetricsWithheld"
     METRICS_POSTPONED = "MetricsPostponed"
+    SOME_METRICS_POSTPONED = "SomeMetricsPostponed"
     METRICS_NEED_ROUNDS = "MetricsNeedRounds"
     METRICS_UNLISTED = "MetricsUnlisted"
     QUERY_FILTERED = "QueryFiltered"

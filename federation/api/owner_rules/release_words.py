@@ -24,6 +24,7 @@ NOTICES: Mapping[str, str] = {
     api.Notice.ROUNDED: "most values of an update are unchanged after release.roundTo",
     api.Notice.METRICS_WITHHELD: "the egress policy withholds all metrics",
     api.Notice.METRICS_POSTPONED: "the egress policy withholds all metrics until the last round",
+    api.Notice.SOME_METRICS_POSTPONED: "only release.eachRoundMetrics leave before the last round",
     api.Notice.PRIVATE_METRICS_WITHHELD: (
         "no metric leaves, because the dataset's spec.privacy.metrics lists none, or none of "
         "release.metricNames"
@@ -60,6 +61,16 @@ LIMITS_OF_UPDATES = (
     api.Notice.ROUNDED,
 )
 """With these notices, the hub's model learns less from an edge than its app has."""
+
+AWAITING_THE_LAST_ROUND = frozenset(
+    {
+        api.Notice.METRICS_POSTPONED,
+        api.Notice.SOME_METRICS_POSTPONED,
+        api.Notice.PRIVATE_METRICS_POSTPONED,
+        api.Notice.METRICS_LIMITED,
+    }
+)
+"""With these notices, an edge has metrics that never leave if the training stops early."""
 
 OUTPUT_LEAVES = "What the app prints and logs leaves too, because of `appOutput: Allow`."
 
