@@ -93,7 +93,8 @@ class AppRun:
 
     def run(self) -> Result:
         """Load the app, wait for clients, and run it."""
-        if refusal := self._flower.describe_refusal(masks_updates=self._spec.masks_updates):
+        need = Check.AVERAGE if self._spec.masks_updates else None
+        if refusal := self._flower.describe_refusal(need):
             return Result(final_report.build(reasons.TrainingReason.APP_NOT_LOADABLE, refusal))
         for fallback in self._flower.list_fallbacks():
             log.warning("flower check failed", detail=fallback)
@@ -170,7 +171,7 @@ class AppRun:
             return ending.describe_early_end(over.reason, over.message, over.remedy)
         except loading.StrategyInvalidError as error:
             return endings.describe_invalid_strategy(error)
-        except (app_errors.NoResult, app_errors.InvalidProject) as refusal:
+        except (app_errors.NoResult, app_errors.InvalidProject, app_errors.UnfitFlower) as refusal:
             return ending.describe_early_end(
                 reasons.TrainingReason.SERVER_APP_FAILED, str(refusal), remedy=""
             )

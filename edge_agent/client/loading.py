@@ -34,6 +34,7 @@ def create_randomness(config: client_config.ClientConfig) -> randomness.Randomne
         secrets.token_bytes(randomness.SECRET_BYTES),
         is_promised=config.promises_privacy or seed_secret is not None,
         seed_secret=seed_secret,
+        has_fresh_noise=not config.is_simulated,
     )
 
 

@@ -84,6 +84,10 @@ class UnfitLock(AppError):
     """The app's lock has no wheels for this Python or architecture."""
 
 
+class UnfitFlower(AppError):
+    """The app uses a part of Flower that does not work in the version on which it runs."""
+
+
 class InvalidBlob(AppError):
     """A wheel or a declared file is missing, has another hash than the lock says, or is unsafe to unpack."""
 

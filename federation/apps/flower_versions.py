@@ -15,6 +15,8 @@ from packaging.requirements import InvalidRequirement, Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import InvalidVersion, Version
 
+from federation.apps import flower_changes
+
 RELEASE: Final = "flwr"
 NIGHTLY: Final = "flwr-nightly"
 PACKAGES: Final = (RELEASE, NIGHTLY)
@@ -23,8 +25,14 @@ PACKAGES: Final = (RELEASE, NIGHTLY)
 TESTED: Final = ("1.47",)
 """The minor versions that pyproject.toml allows. Any other must pass `federation.flower.self_test`."""
 
+OF_PREVIOUS_RELEASE: Final = "1.42"
+"""The newest minor version that the previous release of Hanse allows. Its edges may still take part."""
+
 OLDEST_LOCKED: Final = "1.42.0"
 """A lock may not bring an older Flower. Raising this would void approved locks."""
+
+_REPAIRED_CLIPPING: Final = "1.46"
+"""Before this version, adaptive clipping moved its bound in the wrong direction."""
 
 _WRONG_ARGUMENTS = re.compile(r"(\w+)(?:\.\w+)?\(\) (?:got|takes|missing) ")
 
@@ -63,10 +71,21 @@ def requires_newer(requirement: Requirement, version: str) -> bool:
     )
 
 
+def refuse_adaptive_clipping(version: str) -> str:
+    """Return why a strategy with adaptive clipping must not run on this version; empty if it may."""
+    if Version(version) >= Version(_REPAIRED_CLIPPING):
+        return ""
+    return (
+        f"Adaptive clipping cannot run on Flower {version}, which moves the clipping norm in the wrong "
+        f'direction, so that the model stops learning. Require "flwr>={_REPAIRED_CLIPPING}" in '
+        "pyproject.toml, and run `hanse app lock`"
+    )
+
+
 def advise_upgrade(
     target: str, running: str, error_type: str, error_text: str, dependencies: Iterable[str] = ()
 ) -> str:
-    """Return the remedy if an app has probably failed because it was written for a newer Flower.
+    """Return the remedy if an app has probably failed because it was written for another Flower.
 
     Args:
         target: The app's `flwr-version-target`; empty if it has none.
@@ -75,9 +94,11 @@ def advise_upgrade(
         error_text: The exception's message.
         dependencies: The app's requirements, as in its `pyproject.toml`.
     """
+    if (change := flower_changes.find(error_text)) is not None:
+        return change.fix
     if not _comes_from_flower(error_type, error_text):
         return ""
-    if unmet := _find_unmet_requirement(dependencies, running):
+    if unmet := find_unmet_requirement(dependencies, running):
         return f'run `hanse app lock`, because the app requires "{unmet}" but ran on Flower {running}'
     try:
         is_newer = Version(target).release > Version(running).release[: len(Version(target).release)]
@@ -91,7 +112,8 @@ def advise_upgrade(
     )
 
 
-def _find_unmet_requirement(dependencies: Iterable[str], running: str) -> str:
+def find_unmet_requirement(dependencies: Iterable[str], running: str) -> str:
+    """Return the dependency on Flower that allows only newer versions than this; empty if there is none."""
     for dependency in dependencies:
         try:
             requirement = Requirement(dependency)

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from federation.api import sentences
 from federation.api.statuses import failures
-from federation.apps import errors
+from federation.apps import errors, flower_changes
 
 MAXIMUM_LINES = 16
 
@@ -58,6 +58,8 @@ class AppCode:
             return str(error)
         if isinstance(error, ModuleNotFoundError) and error.name:
             return f"No module named {error.name!r}"
+        if (change := flower_changes.find(str(error))) is not None:
+            return change.sign
         return self.substitute
 
     def has_module(self, name: str) -> bool:

@@ -20,7 +20,6 @@ from typing import Any, Final, cast
 import numpy as np
 import numpy.typing as npt
 from flwr.app import Array, ArrayRecord, RecordDict
-from flwr.serverapp.strategy import strategy_utils
 
 from federation.flower import arrays as flower_arrays
 from federation.flower import serialising
@@ -188,6 +187,8 @@ def used(
     spool_directory: as for `average`.
     prepare: may check or replace the records of each average.
     """
+    from flwr.serverapp.strategy import strategy_utils  # if it is missing, Flower's own average is used
+
     flowers: Callable[..., ArrayRecord] = getattr(strategy_utils, _NAME)
 
     @functools.wraps(flowers)

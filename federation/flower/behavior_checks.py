@@ -5,28 +5,28 @@ from __future__ import annotations
 import contextlib
 import inspect
 import io
-from collections.abc import Callable, Iterable, Mapping
+import itertools
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any, Final, cast
 
 import numpy as np
 from flwr.app import Array, ArrayRecord, ConfigRecord, Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 from flwr.clientapp.mod import LocalDpMod
-from flwr.compat.common import dp as older_dp
-from flwr.server import strategy as older_strategies
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp import strategy as strategies
-from flwr.serverapp.strategy import strategy_utils
 
 from federation.flower import arrays as flower_arrays
 from federation.flower import (
     averages,
+    batches,
     host,
     internals,
     kept_rounds,
     messages,
     older_clients,
     randomness,
+    secagg,
     serialising,
     watch,
 )
@@ -55,7 +55,7 @@ def _train(message: Message, context: Context) -> Message:
 
 
 def _send_over_wire(message: Message) -> Message:
-    sent = messages.to_wire(message, "id")
+    sent = messages.to_wire(message, message.metadata.message_id or "id")
 
     def find_array(entry: Any) -> Array:
         data = bytes(codec.slice_of(sent.arrays[entry.digest], 0, entry.length_bytes))
@@ -65,19 +65,46 @@ def _send_over_wire(message: Message) -> Message:
     return messages.to_flower(sent.header, find_array)
 
 
-class _Clients:
-    """The part of a Grid that a strategy uses. Its clients run here, behind Hanse's wire format."""
+class _Clients(batches.BatchGrid):
+    """A Grid whose clients run here, behind Hanse's wire format. arrival: the order in which they reply."""
 
-    def __init__(self, mods: Iterable[Any] = ()) -> None:
+    def __init__(self, mods: Iterable[Any] = (), arrival: Sequence[int] = _NODES) -> None:
         self._app = ClientApp(mods=list(mods))
         self._app.train()(_train)
-        self.sent = 0
+        self._arrival = arrival
+        self._replies: list[Message] = []
+        self.sent, self.has_been_polled = 0, False
+
+    def set_run(self, run: host.Run) -> None:
+        """Do nothing: there is only one run."""
+
+    @property
+    def run(self) -> host.Run:
+        return host.make_run(_RUN_ID)
+
+    def create_message(self, *args: Any, **kwargs: Any) -> Message:
+        raise UnexpectedBehavior("a strategy calls Grid.create_message")
 
     def get_node_ids(self) -> tuple[int, ...]:
         return _NODES
 
+    def get_nodes(self) -> list[host.NodeInfo]:
+        raise UnexpectedBehavior("a strategy calls Grid.get_nodes")
+
     def send_and_receive(self, messages: Iterable[Message], *, timeout: float | None = None) -> list[Message]:
         return [self._answer(item) for item in sorted(messages, key=lambda item: item.metadata.dst_node_id)]
+
+    def _push_without_waiting(self, pushed: Iterable[Message]) -> list[str]:
+        batch = list(pushed)
+        for message in sorted(batch, key=lambda message: self._arrival.index(message.metadata.dst_node_id)):
+            messages.set_message_id(message, str(self.sent))
+            self._replies.append(self._answer(message))
+        return [message.metadata.message_id for message in batch]
+
+    def _pull_arrived(self, message_ids: Iterable[str] | None) -> list[Message]:
+        self.has_been_polled = True
+        replies, self._replies = self._replies, []
+        return replies
 
     def _answer(self, message: Message) -> Message:
         self.sent += 1
@@ -92,8 +119,9 @@ def _build_model() -> ArrayRecord:
 def _run(clients: _Clients, wrap: Callable[[Any], Any] = lambda strategy: strategy) -> list[bytes]:
     """Return the model after some rounds of FedAvg."""
     host.set_identity(_RUN_ID, host.SERVER_NODE_ID)
+    batches.install()
     strategy = wrap(strategies.FedAvg(fraction_evaluate=0.0))
-    result = strategy.start(cast(Grid, clients), _build_model(), num_rounds=_ROUNDS)
+    result = strategy.start(clients, _build_model(), num_rounds=_ROUNDS)
     return [array.data for array in result.arrays.values()]
 
 
@@ -141,6 +169,15 @@ def _check_messages() -> None:
     _run(_Clients())
 
 
+def _check_order() -> None:
+    models = set()
+    for arrival in itertools.permutations(_NODES):
+        clients = _Clients(arrival=arrival)
+        models.add(tuple(_run(clients)))
+        _expect(not clients.has_been_polled, "Strategy.start polls for replies")
+    _expect(len(models) == 1, "the model depends on the order in which replies arrive")
+
+
 def _check_serialization() -> None:
     matrix = np.arange(12, dtype=np.float32).reshape(3, 4)
     samples = [matrix, matrix.T, np.array(True), np.zeros(0, np.int8), matrix.astype(np.float16)]
@@ -159,6 +196,8 @@ def _check_average() -> None:
     def count(records: Any, weighted_by: str) -> Any:
         calls.append(weighted_by)
         return records
+
+    from flwr.serverapp.strategy import strategy_utils
 
     parameters = tuple(inspect.signature(strategy_utils.aggregate_arrayrecords).parameters)
     _expect(parameters == ("records", "weighting_metric_name"), "aggregate_arrayrecords has other parameters")
@@ -227,22 +266,30 @@ def _check_round_loop() -> None:
 
 
 def _check_noise() -> None:
-    for module in (strategies, older_strategies):
-        for name in (name for name in module.__all__ if name.startswith(("DifferentialPrivacy", "DP"))):
-            _expect(issubclass(getattr(module, name), randomness.NOISY_STRATEGIES), f"{name} is not watched")
-
     def clip(strategy: Any) -> Any:
         return strategies.DifferentialPrivacyServerSideFixedClipping(strategy, 1.0, 1.0, len(_NODES))
 
-    noises: dict[str, Callable[[], object]] = {
-        "LocalDpMod": lambda: _run(_Clients([LocalDpMod(1.0, 1.0, 1.0, 1e-5)])),
-        "a strategy": lambda: _run(_Clients(), clip),
-        "the older API": lambda: older_dp.add_gaussian_noise([np.zeros(4)], 1.0)[0].tobytes(),
-    }
-    for name, draw in noises.items():
-        first, again, other = (_draw_with_secret(draw, secret) for secret in (b"a", b"a", b"b"))
-        _expect(first != other, f"the noise of {name} follows from the public seed")
-        _expect(first == again, f"the noise of {name} cannot be repeated after a restart")
+    _require_secret_noise("LocalDpMod", lambda: _run(_Clients([LocalDpMod(1.0, 1.0, 1.0, 1e-5)])))
+    _require_secret_noise("a strategy", lambda: _run(_Clients(), clip))
+
+
+def _check_older_api() -> None:
+    from flwr.compat.common import dp, recorddict_compat
+
+    _expect(recorddict_compat.EMPTY_TENSOR_KEY == watch.EMPTY_TENSOR_KEY, "an empty model has another name")
+    _require_secret_noise("the older API", lambda: dp.add_gaussian_noise([np.zeros(4)], 1.0)[0].tobytes())
+
+
+def _check_secagg() -> None:
+    from flwr.common.secure_aggregation.secaggplus_constants import RECORD_KEY_CONFIGS
+
+    _expect(RECORD_KEY_CONFIGS == secagg.RECORD_NAME, "the record of SecAgg+ has another name")
+
+
+def _require_secret_noise(name: str, draw: Callable[[], object]) -> None:
+    first, again, other = (_draw_with_secret(draw, secret) for secret in (b"a", b"a", b"b"))
+    _expect(first != other, f"the noise of {name} follows from the public seed")
+    _expect(first == again, f"the noise of {name} cannot be repeated after a restart")
 
 
 def _draw_with_secret(draw: Callable[[], object], secret: bytes) -> object:
@@ -256,8 +303,11 @@ CHECKS: Final[Mapping[Check, Callable[[], None]]] = {
     Check.GRID: _check_grid,
     Check.GRID_OPTIONS: _check_grid_options,
     Check.MESSAGES: _check_messages,
+    Check.ORDER: _check_order,
     Check.RESULTS: _check_results,
     Check.NOISE: _check_noise,
+    Check.OLDER_API: _check_older_api,
+    Check.SECAGG: _check_secagg,
     Check.AVERAGE: _check_average,
     Check.ROUND_LOOP: _check_round_loop,
     Check.SERIALIZATION: _check_serialization,  # last, because its patch stays

@@ -23,7 +23,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from federation.api import sentences
-from federation.apps import flower_versions
+from federation.apps import errors, flower_versions
 from federation.flower.internals import Check
 from federation.system import durable, interpreter
 from federation.system import version as hanse_version
@@ -42,8 +42,18 @@ _FALLBACKS: Final[Mapping[str, str]] = {
         "there are no snapshots, the journal keeps every reply, and spec.strategy.rounds cannot be raised"
     ),
     Check.GRID_OPTIONS: "the app cannot use that option",
+    Check.EXIT_CODES: "the status of a failed ServerApp does not show Flower's exit code",
 }
 """The consequences of the checks that an app can do without."""
+
+_DEPENDENTS: Final[Mapping[str, str]] = {
+    Check.AVERAGE: "Secure aggregation",
+    Check.ORDER: "An app that calls Strategy.start",
+    Check.OLDER_API: "A script or an app of Flower's older API",
+    Check.SECAGG: "An app with Flower's SecAgg workflows",
+    Check.NODE_NAMES: "An app that calls Grid.get_nodes",
+}
+"""The checks that only some apps need, and those apps."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -56,18 +66,29 @@ class Verdict:
     def has_passed(self, check: Check) -> bool:
         return check not in self.failures
 
-    def describe_refusal(self, *, masks_updates: bool = False) -> str:
-        """Return why an app cannot run on this Flower; empty if it can."""
-        optional = _FALLBACKS.keys() - ({Check.AVERAGE} if masks_updates else set())
+    def describe_refusal(self, need: Check | None = None) -> str:
+        """Return why an app cannot run on this Flower; empty if it can.
+
+        need: a check that only some apps need, including this one.
+        """
+        optional = {*_FALLBACKS, *_DEPENDENTS} - {need}
         check = next((check for check in self.failures if check not in optional), None)
         if check is None:
             return ""
-        subject = "Secure aggregation" if check == Check.AVERAGE else "The app"
+        subject = _DEPENDENTS.get(check, "The app")
         return (
             f"{subject} cannot run on Flower {self.version}, because {self._describe_failure(check)}. The "
             f"newest version that is known to work is {flower_versions.TESTED[-1]}; allow it in "
             "pyproject.toml and run `hanse app lock`, or upgrade Hanse"
         )
+
+    def list_restrictions(self) -> list[str]:
+        """Return a sentence for each kind of app that cannot run on this Flower, although others can."""
+        return [
+            f"On Flower {self.version}, {self._describe_failure(check)}. {apps} will be refused."
+            for check, apps in _DEPENDENTS.items()
+            if check in self.failures and check not in _FALLBACKS
+        ]
 
     def list_fallbacks(self) -> list[str]:
         """Return a sentence for each thing that works differently on this Flower."""
@@ -99,6 +120,12 @@ def judge_running() -> Verdict:
         file.parent.mkdir(parents=True, exist_ok=True)
         durable.replace(file, json.dumps(dataclasses.asdict(verdict)).encode())
     return verdict
+
+
+def require(check: Check) -> None:
+    """Raise UnfitFlower unless the running Flower has passed a check that the app has turned out to need."""
+    if refusal := judge_running().describe_refusal(check):
+        raise errors.UnfitFlower(refusal)
 
 
 class SelfTestError(Exception):

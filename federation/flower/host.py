@@ -16,16 +16,12 @@ import pathlib
 import random
 import sys
 from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import numpy as np
 from flwr.app import Context, RecordDict
-from flwr.app.exception import AppExitException
 from flwr.clientapp import ClientApp
-from flwr.proto.node_pb2 import NodeInfo as NodeInfo
 from flwr.serverapp import ServerApp
-from flwr.supercore import telemetry
-from flwr.supercore.exit.exit_code import EXIT_CODE_HELP, ExitCode
 from flwr.supercore.object_ref import load_app
 from flwr.supercore.run import Run as Run
 from flwr.supercore.task_identity import TaskIdentity
@@ -35,8 +31,11 @@ from federation.api.statuses import failures
 from federation.apps import config as app_config
 from federation.apps import errors, flower_versions, hidden_mlflow, tracebacks
 from federation.apps import scripts as app_scripts
-from federation.flower import compatibility, scripts, serialising
+from federation.flower import barriers, batches, compatibility, scripts, serialising
 from federation.flower.internals import Check
+
+if TYPE_CHECKING:
+    from flwr.proto.node_pb2 import NodeInfo as NodeInfo
 
 _ERROR_CHARACTERS: Final = 400
 
@@ -69,11 +68,10 @@ class _InvalidReference(errors.ShareableError):
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class AppExit:
-    """Why an app ended itself: Flower's exit code, its name and help text, and the app's message."""
+    """Why an app ended itself: Flower's exit code, its name, and the app's message."""
 
     code: int
     name: str
-    help: str
     message: str
 
 
@@ -82,12 +80,16 @@ def prepare_process(run_id: int, node_id: int, task_id: int = 1, home: pathlib.P
 
     home: where Flower may write files, instead of the user's home directory.
     """
-    telemetry.FLWR_TELEMETRY_ENABLED = "0"  # in case flwr was imported before this package
+    if (telemetry := sys.modules.get("flwr.supercore.telemetry")) is not None:
+        vars(telemetry)["FLWR_TELEMETRY_ENABLED"] = "0"  # in case flwr was imported before this package
     os.environ["FLWR_TELEMETRY_ENABLED"] = "0"
     if home is not None:
         os.environ["FLWR_HOME"] = str(home)
-    if compatibility.judge_running().has_passed(Check.SERIALIZATION):
+    verdict = compatibility.judge_running()
+    if verdict.has_passed(Check.SERIALIZATION):
         serialising.install()
+    batches.install()
+    barriers.install(verdict)
     set_identity(run_id, node_id, task_id)
 
 
@@ -116,10 +118,13 @@ def load_server_app(reference: str, directory: pathlib.Path | None) -> ServerApp
     """
     hidden_mlflow.set_app(directory)
     if directory is not None and (commands := _read_scripts(reference, directory)):
+        compatibility.require(Check.OLDER_API)
         return scripts.ServerScript(directory, commands)
     app = _load(reference, directory)
     if not isinstance(app, ServerApp):
         raise AppNotLoadable(reference, _module(reference), f"it is a {type(app).__name__}, not a ServerApp")
+    if is_legacy(app):
+        compatibility.require(Check.OLDER_API)
     return app
 
 
@@ -134,11 +139,14 @@ def load_client_app(
     """
     hidden_mlflow.set_app(directory)
     if directory is not None and (commands := _read_scripts(reference, directory)):
+        compatibility.require(Check.OLDER_API)
         with _loading(reference):
             return scripts.ClientScript(directory, commands, context or make_context(0, 0, {}, {}))
     app = _load(reference, directory)
     if not isinstance(app, ClientApp):
         raise AppNotLoadable(reference, _module(reference), f"it is a {type(app).__name__}, not a ClientApp")
+    if app._call is not None:
+        compatibility.require(Check.OLDER_API)
     return app
 
 
@@ -214,6 +222,14 @@ def make_run(
     return run
 
 
+def describe_node(node_id: int, name: str) -> NodeInfo:
+    """Return an entry of `Grid.get_nodes`. Raises: UnfitFlower."""
+    compatibility.require(Check.NODE_NAMES)
+    from flwr.proto.node_pb2 import NodeInfo
+
+    return NodeInfo(node_id=node_id, name=name)
+
+
 def is_legacy(app: ServerApp) -> bool:
     """Whether the app uses Flower's older API (server_fn or a Strategy), which sends one message
     at a time.
@@ -222,20 +238,19 @@ def is_legacy(app: ServerApp) -> bool:
 
 
 def advise_upgrade(directory: pathlib.Path | None, *causes: BaseException | failures.Raised) -> str:
-    """Return the remedy if one of these errors suggests that the app was written for a newer Flower."""
-    if directory is None:
-        return ""
-    try:
-        app = app_config.load(directory)
-    except (errors.AppError, OSError):
-        return ""
+    """Return the remedy if one of these errors suggests that the app was written for another Flower."""
+    target, dependencies = "", tuple[str, ...]()
+    if directory is not None:
+        with contextlib.suppress(errors.AppError, OSError):
+            app = app_config.load(directory)
+            target, dependencies = app.flower_target, app.dependencies
     for cause in causes:
         raised = (
             cause if isinstance(cause, failures.Raised) else failures.Raised(type(cause).__name__, str(cause))
         )
         running = flower_versions.read_running()
         if advice := flower_versions.advise_upgrade(
-            app.flower_target, running, raised.type_name, raised.text, app.dependencies
+            target, running, raised.type_name, raised.text, dependencies
         ):
             return advice
     return ""
@@ -247,9 +262,14 @@ def app_exit(error: BaseException) -> AppExit | None:
     Codes of ServerApps: 200 if replies cannot be aggregated or the privacy budget is used up; 202 if
     aggregation failed.
     """
+    if not compatibility.judge_running().has_passed(Check.EXIT_CODES):
+        return None
+    from flwr.app.exception import AppExitException
+    from flwr.supercore.exit.exit_code import ExitCode
+
     if not isinstance(error, AppExitException):
         return None
     names = {value: name for name, value in vars(ExitCode).items() if isinstance(value, int)}
     code = int(error.exit_code)
     name = names.get(code, type(error).__name__)
-    return AppExit(code=code, name=name, help=EXIT_CODE_HELP.get(code, ""), message=str(error))
+    return AppExit(code=code, name=name, message=str(error))

@@ -23,39 +23,44 @@ class Check(enum.StrEnum):
     AVERAGE = "average"
     ROUND_LOOP = "round loop"
     GRID_OPTIONS = "grid options"
+    ORDER = "order of replies"
+    OLDER_API = "older API"
+    SECAGG = "SecAgg records"
+    NODE_NAMES = "node names"
+    EXIT_CODES = "exit codes"
 
 
 class Use(NamedTuple):
-    """Names in one of Flower's modules. check: the one that covers them; None if only scripts need them."""
+    """Names in one of Flower's modules.
+
+    check: the one that covers them; None if only scripts need them.
+    is_optional: Flower may lack them, as long as it passes that check.
+    """
 
     module: str
     names: tuple[str, ...]
     check: Check | None = Check.NAMES
+    is_optional: bool = False
 
 
 PRIVATE_IMPORTS: Final = (
-    Use("flwr.app.exception", ("AppExitException",)),
-    Use("flwr.app.message.message", ("make_message",)),
-    Use("flwr.common.constant", ("MessageTypeLegacy",)),
-    Use("flwr.common.secure_aggregation.secaggplus_constants", ("RECORD_KEY_CONFIGS",)),
-    Use("flwr.compat.common", ("recorddict_compat",)),
-    Use("flwr.compat.common.recorddict_compat", ("EMPTY_TENSOR_KEY",)),
-    Use("flwr.proto.node_pb2", ("NodeInfo",)),
-    Use("flwr.server.compat", ("start_grid",)),
-    Use("flwr.serverapp.strategy", ("strategy_utils",)),
-    Use("flwr.supercore", ("telemetry",)),
-    Use("flwr.supercore.exit.exit_code", ("EXIT_CODE_HELP", "ExitCode")),
+    Use("flwr.app.message", ("make_message",)),
     Use("flwr.supercore.object_ref", ("load_app",)),
     Use("flwr.supercore.run", ("Run",)),
     Use("flwr.supercore.task_identity", ("TaskIdentity",)),
-    Use("flwr.compat.common", ("dp",), Check.NOISE),
-    Use("flwr.serverapp.strategy", ("dp_adaptive_clipping", "dp_fixed_clipping"), Check.NOISE),
-    Use("flwr.supercore", ("differential_privacy",), Check.NOISE),
+    Use("flwr.app.exception", ("AppExitException",), Check.EXIT_CODES),
+    Use("flwr.supercore.exit.exit_code", ("ExitCode",), Check.EXIT_CODES),
+    Use("flwr.common.secure_aggregation.secaggplus_constants", ("RECORD_KEY_CONFIGS",), Check.SECAGG),
+    Use("flwr.compat.common", ("dp", "recorddict_compat"), Check.OLDER_API),
+    Use("flwr.server.compat", ("start_grid",), Check.OLDER_API),
+    Use("flwr.proto.node_pb2", ("NodeInfo",), Check.NODE_NAMES),
+    Use("flwr.serverapp.strategy", ("strategy_utils",), Check.AVERAGE),
 )
 
 PATCHES: Final = (
     Use("flwr.app", ("Array.from_numpy_ndarray", "ArrayRecord.from_torch_state_dict"), Check.SERIALIZATION),
     Use("flwr.serverapp.strategy.strategy_utils", ("aggregate_arrayrecords",), Check.AVERAGE),
+    Use("flwr.serverapp.strategy.strategy_utils", ("send_and_receive",), Check.ORDER, is_optional=True),
     # These are wrapped in each subclass too.
     Use(
         "flwr.serverapp.strategy",
@@ -82,28 +87,8 @@ PATCHES: Final = (
         Check.RESULTS,
     ),
     Use("flwr.supercore.differential_privacy", ("add_gaussian_noise_inplace",), Check.NOISE),
-    Use("flwr.compat.common.dp", ("add_gaussian_noise",), Check.NOISE),
-    Use(
-        "flwr.serverapp.strategy.dp_fixed_clipping",
-        ("DifferentialPrivacyFixedClippingBase.__init__",),
-        Check.NOISE,
-    ),
-    Use(
-        "flwr.serverapp.strategy.dp_adaptive_clipping",
-        ("DifferentialPrivacyAdaptiveBase.__init__",),
-        Check.NOISE,
-    ),
-    Use(
-        "flwr.server.strategy",
-        (
-            "DifferentialPrivacyClientSideAdaptiveClipping.__init__",
-            "DifferentialPrivacyClientSideFixedClipping.__init__",
-            "DifferentialPrivacyServerSideAdaptiveClipping.__init__",
-            "DifferentialPrivacyServerSideFixedClipping.__init__",
-            "DPFedAvgFixed.__init__",
-        ),
-        Check.NOISE,
-    ),
+    Use("flwr.compat.common.dp", ("add_gaussian_noise",), Check.OLDER_API),
+    # That of each private strategy is wrapped too; see `randomness.NOISY_STRATEGIES`.
     Use("flwr.server.workflow", ("SecAggPlusWorkflow.__init__",), Check.NOISE),
     Use("flwr.server", ("start_server",), None),
     Use("flwr.compat.server.app", ("start_server",), None),

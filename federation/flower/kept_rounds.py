@@ -39,7 +39,7 @@ START_PARAMETERS: Final = frozenset(
 )
 """The parameters of `start` that snapshots account for. A further callback could keep state of its own."""
 SHOULD_STOP: Final = "should_stop"
-"""Since Flower 1.43, `start` calls this argument after each round, and ends if it returns True."""
+"""`start` calls this argument after each round, and ends if it returns True."""
 
 
 @dataclasses.dataclass(frozen=True)

@@ -8,14 +8,12 @@ again. This module also creates error replies and sets ids: Flower has no public
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from typing import Any, TypeAlias, cast
 
 from flwr.app import Array, ArrayRecord, ConfigRecord, Error, Message, Metadata, MetricRecord, RecordDict
-from flwr.app.message.message import make_message
-from flwr.common import GetParametersIns
-from flwr.common.constant import MessageTypeLegacy
-from flwr.compat.common import recorddict_compat
+from flwr.app.message import make_message
+from flwr.common import MessageTypeLegacy
 
 from federation.api import error_codes
 from federation.flower import arrays as flower_arrays
@@ -46,15 +44,6 @@ def round_of(message: Message) -> int | None:
         if isinstance(number, int) and number > 0:
             return number
     return None
-
-
-def choose_filter(
-    reply_to_message_ids: Iterable[str] | None, message_ids: Iterable[str] | None
-) -> Iterable[str] | None:
-    """Return the argument of `Grid.pull_messages`, which has had two names. Raises: TypeError for both."""
-    if reply_to_message_ids is not None and message_ids is not None:
-        raise TypeError("pass only one of reply_to_message_ids and message_ids")
-    return message_ids if reply_to_message_ids is None else reply_to_message_ids
 
 
 def array_bytes(message: Message) -> int:
@@ -377,10 +366,6 @@ def _copy(metadata: Metadata) -> Metadata:
     copy = Metadata.__new__(Metadata)
     copy.__dict__.update(metadata.__dict__)
     return copy
-
-
-def parameters_request() -> RecordDict:
-    return recorddict_compat.getparametersins_to_recorddict(GetParametersIns(config={}))
 
 
 def with_content(reply: Message, content: RecordDict) -> Message:

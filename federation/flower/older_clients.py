@@ -2,6 +2,8 @@
 
 The two APIs name their records differently, and Flower does not convert between them. The conversion is
 outside the app's mods, because these were written for the older names.
+
+Flower's converters are private, so they are imported only for the apps that need them.
 """
 
 from __future__ import annotations
@@ -11,11 +13,11 @@ from typing import Any, Final
 
 from flwr.app import ArrayRecord, ConfigRecord, Context, Error, Message, MessageType, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
-from flwr.common import Code, Parameters
-from flwr.compat.common import recorddict_compat
+from flwr.common import Code, GetParametersIns, Parameters
 
 from federation.api import error_codes
-from federation.flower import messages, watch
+from federation.flower import compatibility, messages, watch
+from federation.flower.internals import Check
 from federation.wire import hanse_pb2 as pb
 
 _OLDER_NAMES: Final = {MessageType.TRAIN: "fit", MessageType.EVALUATE: "evaluate"}
@@ -35,6 +37,7 @@ def adapted(app: ClientApp) -> Callable[[Message, Context], Message]:
     """Return an app that answers both APIs. An app of today's API is returned as it is."""
     if app._call is None:
         return app
+    from flwr.compat.common import recorddict_compat
 
     def answer(message: Message, context: Context) -> Message:
         method = _OLDER_NAMES.get(message.metadata.message_type)
@@ -65,8 +68,18 @@ def adapted(app: ClientApp) -> Callable[[Message, Context], Message]:
     return answer
 
 
+def build_parameters_request() -> RecordDict:
+    """Return the content of a GET_PARAMETERS message. Raises: UnfitFlower."""
+    compatibility.require(Check.OLDER_API)
+    from flwr.compat.common import recorddict_compat
+
+    return recorddict_compat.getparametersins_to_recorddict(GetParametersIns(config={}))
+
+
 def parameters_in(content: RecordDict) -> ArrayRecord:
     """Return the arrays in the reply to a GET_PARAMETERS message; none if the client lacks that method."""
+    from flwr.compat.common import recorddict_compat
+
     return _arrays(recorddict_compat.recorddict_to_getparametersres(content, keep_input=True).parameters, [])
 
 
@@ -80,11 +93,7 @@ def is_status(name: str, record: object) -> bool:
 
 def is_placeholder(entries: Sequence[pb.ArrayEntry]) -> bool:
     """Whether a record has only what the older API sends for an empty list of arrays."""
-    return (
-        len(entries) == 1
-        and entries[0].name == recorddict_compat.EMPTY_TENSOR_KEY
-        and not entries[0].length_bytes
-    )
+    return len(entries) == 1 and entries[0].name == watch.EMPTY_TENSOR_KEY and not entries[0].length_bytes
 
 
 def _config(content: RecordDict) -> ConfigRecord:

@@ -7,7 +7,7 @@ Twister, because `numpy.random.seed(n)` and `torch.manual_seed(n)` use 32 bits, 
     sign of protection                               masked
     the manifest promises differential privacy       from the start, even if the app seeds a generator
     the app creates one of Flower's `_PROTECTIONS`   from then on, so that sampling is secret too
-    the app calls one of Flower's `_NOISES`          before each call
+    the app calls one of Flower's `_NOISES`          before each call; see below for a real edge
     its code has its own noise (`noise_sources`)     from the first reply, so the first model is repeatable
 
 Each reply adds a mask that depends on its id. So a random first model does not reveal later noise, and a
@@ -16,6 +16,9 @@ round that is repeated with other replies gets other noise. XOR commutes: replie
 Without a promise, an app that seeds numpy or PyTorch gets stock Flower's numbers, and a warning.
 With one, a client's seeds are mixed with its secret (`secret_seeds`). On a real edge, an app that imports
 Opacus counts as having made that promise.
+
+On a real edge, each call of Flower's `_NOISES` draws from a new generator with the system's entropy, whatever
+the app has seeded. The app's own generator then continues as if the call had not happened.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ import contextlib
 import dataclasses
 import functools
 import hashlib
+import pkgutil
 import random
 import secrets
 import sys
@@ -33,11 +37,9 @@ from typing import Any, Final
 
 import numpy as np
 import numpy.typing as npt
-from flwr.compat.common import dp as older_dp
 from flwr.server import strategy as older_strategies
 from flwr.server.workflow import SecAggPlusWorkflow
-from flwr.serverapp.strategy import dp_adaptive_clipping, dp_fixed_clipping
-from flwr.supercore import differential_privacy
+from flwr.serverapp import strategy as strategies
 from numpy.random import mtrand
 
 from federation.flower import host, noise_sources, secret_seeds
@@ -48,17 +50,26 @@ log = logs.get_logger(__name__)
 
 SECRET_BYTES: Final = 32
 
-NOISY_STRATEGIES: Final = (
-    dp_fixed_clipping.DifferentialPrivacyFixedClippingBase,
-    dp_adaptive_clipping.DifferentialPrivacyAdaptiveBase,
-    older_strategies.DifferentialPrivacyClientSideAdaptiveClipping,
-    older_strategies.DifferentialPrivacyClientSideFixedClipping,
-    older_strategies.DifferentialPrivacyServerSideAdaptiveClipping,
-    older_strategies.DifferentialPrivacyServerSideFixedClipping,
-    older_strategies.DPFedAvgFixed,
-)
+_PRIVATE_PREFIXES: Final = ("DifferentialPrivacy", "DP")
+
+
+def _list_noisy_strategies() -> Iterator[type]:
+    """Yield the base class of each private strategy that Flower exports, which apps can extend too."""
+    for module in (strategies, older_strategies):
+        for name in module.__all__:
+            if name.startswith(_PRIVATE_PREFIXES):
+                bases = reversed(getattr(module, name).__mro__)
+                yield next(base for base in bases if base.__name__.startswith(_PRIVATE_PREFIXES))
+
+
+NOISY_STRATEGIES: Final = tuple(dict.fromkeys(_list_noisy_strategies()))
 _PROTECTIONS: Final = (*NOISY_STRATEGIES, SecAggPlusWorkflow)
-_NOISES: Final = (differential_privacy.add_gaussian_noise_inplace, older_dp.add_gaussian_noise)
+_NOISES: Final = (
+    "flwr.supercore.differential_privacy:add_gaussian_noise_inplace",
+    "flwr.compat.common.dp:add_gaussian_noise",
+)
+
+_Wrap = Callable[[Callable[..., Any]], Callable[..., Any]]
 
 _installed: list[Randomness] = []
 
@@ -84,21 +95,23 @@ class Randomness:
         is_promised: bool,
         replays_unmasked: bool = False,
         seed_secret: bytes | None,
+        has_fresh_noise: bool = False,
     ) -> None:
         """Store the secret, which must never be logged or sent.
 
         is_promised: the manifest promises differential privacy.
         replays_unmasked: a release without masks began the training. Masks start with the first new reply.
         seed_secret: is mixed into the seeds of a ClientApp.
+        has_fresh_noise: Flower's noise never has to be repeated, as at a real edge.
         """
-        self._seed_secret = seed_secret
+        self._seed_secret, self._has_fresh_noise = seed_secret, has_fresh_noise
         self._secret, self._is_promised, self._replays_unmasked = secret, is_promised, replays_unmasked
         self.protects = is_promised
         """Whether protection is promised, or the app has used one of Flower's."""
         self._own_noise: noise_sources.OwnNoise | None = None
         self._public_seed: int | None = None
         self._was_seeded = self._has_warned = False
-        self._lock = threading.Lock()
+        self._lock = threading.RLock()  # a noise function that was imported late may be wrapped twice
 
     @contextlib.contextmanager
     def installed(self) -> Iterator[None]:
@@ -167,6 +180,24 @@ class Randomness:
                     labels.append(secrets.token_bytes(SECRET_BYTES))
                 self._apply(labels)
 
+    @contextlib.contextmanager
+    def drawing_noise(self) -> Iterator[None]:
+        """One of Flower's functions draws noise from numpy's global generator during the block."""
+        if self._is_promised or not self._has_fresh_noise:
+            self.protect()
+        if not self._has_fresh_noise:
+            yield
+            return
+        with self._lock:
+            self.protects = True
+            app_bits, app_state = mtrand.get_bit_generator(), np.random.get_state(legacy=False)
+            mtrand.set_bit_generator(np.random.MT19937(secrets.randbits(32 * secret_seeds.WORDS)))
+            try:
+                yield
+            finally:
+                mtrand.set_bit_generator(app_bits)
+                np.random.set_state(app_state)  # it includes the second normal value of the last pair
+
     def replied(self, replies: Iterable[bytes]) -> None:
         """The app gets replies. Each has a label that is unique, and the same after a restart."""
         labels = list(replies)
@@ -228,17 +259,30 @@ class Randomness:
 @contextlib.contextmanager
 def watching() -> Iterator[None]:
     """Report each use of Flower's protections to the `Randomness` that is in force."""
-    places: list[tuple[object, str]] = [(protection, "__init__") for protection in _PROTECTIONS]
-    modules = [module for name, module in list(sys.modules.items()) if name.startswith("flwr.")]
-    for noise in _NOISES:
+    places: list[tuple[object, str, _Wrap]] = [(cls, "__init__", _announcing) for cls in _PROTECTIONS]
+    for reference in _NOISES:
+        try:
+            noise = pkgutil.resolve_name(reference)
+        except (ImportError, AttributeError):  # the self-test has noticed it, and its verdict applies
+            continue
+        modules = [module for name, module in list(sys.modules.items()) if name.startswith("flwr.")]
         name = noise.__name__
-        places += [(module, name) for module in modules if vars(module).get(name) is noise]
+        places += [(module, name, _drawing_noise) for module in modules if vars(module).get(name) is noise]
     with contextlib.ExitStack() as undo:
-        for owner, name in places:
+        for owner, name, wrap in places:
             original = getattr(owner, name)
             undo.callback(setattr, owner, name, original)
-            setattr(owner, name, _announcing(original))
+            setattr(owner, name, wrap(original))
         yield
+
+
+def _drawing_noise(function: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(function)
+    def drawing_noise(*args: Any, **kwargs: Any) -> Any:
+        with _installed[-1].drawing_noise() if _installed else contextlib.nullcontext():
+            return function(*args, **kwargs)
+
+    return drawing_noise
 
 
 def _announcing(function: Callable[..., Any]) -> Callable[..., Any]:

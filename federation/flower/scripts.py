@@ -27,7 +27,6 @@ import greenlet
 from flwr.app import Context, Message
 from flwr.clientapp import ClientApp
 from flwr.server import History
-from flwr.server.compat import start_grid
 from flwr.serverapp import Grid, ServerApp
 
 from federation.apps import errors, hidden_code
@@ -207,6 +206,8 @@ class ServerScript(ServerApp):
                 _check_edges(name, "num_clients", arguments, grid)
             if ignored := sorted(arguments.keys() - {*_FOR_GRID, "client_fn", "num_clients"}):
                 logging.getLogger("flwr").info("Hanse ignores these arguments of %s: %s", name, ignored)
+            from flwr.server.compat import start_grid  # it is private, and only these scripts need it
+
             return start_grid(grid=grid, **{key: arguments.get(key) for key in _FOR_GRID})
 
         try:

@@ -6,7 +6,5 @@ checked.
 
 from typing import Final
 
-from flwr.common.secure_aggregation.secaggplus_constants import RECORD_KEY_CONFIGS
-
-RECORD_NAME: Final[str] = RECORD_KEY_CONFIGS
-"""The record that the server's workflow adds to each of its messages."""
+RECORD_NAME: Final = "secaggplus_configs"
+"""The record that the server's workflow adds to each of its messages. The self-test compares it."""

@@ -15,17 +15,15 @@ from federation.apps import environment, flower_versions
 from federation.flower import internals
 from federation.flower.internals import Check
 
-_NEEDED_FOR_IMPORT = (Check.NAMES, Check.NOISE)
-
 
 def find_failures() -> dict[str, str]:
     """Return what went wrong, by check. This leaves patches in the process."""
     failures: dict[str, str] = {}
     for use in (*internals.PRIVATE_IMPORTS, *internals.PATCHES):
         for name in use.names:
-            if use.check is not None and (problem := _look_up(use.module, name)):
+            if use.check is not None and not use.is_optional and (problem := _look_up(use.module, name)):
                 failures.setdefault(use.check, problem)
-    if any(check in failures for check in _NEEDED_FOR_IMPORT):
+    if Check.NAMES in failures:
         return failures
     try:
         from federation.flower import behavior_checks
@@ -38,6 +36,8 @@ def find_failures() -> dict[str, str]:
                 run()
         except Exception as error:  # an unknown version may raise anything
             failures[check] = _describe(error)
+            if check is Check.GRID:  # the other checks need a Grid
+                break
     return failures
 
 

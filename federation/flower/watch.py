@@ -27,7 +27,6 @@ from typing import Any, Final, Protocol, SupportsFloat, cast
 
 from flwr.app import Array, ArrayRecord, Message, MetricRecord
 from flwr.common import Parameters
-from flwr.compat.common.recorddict_compat import EMPTY_TENSOR_KEY
 from flwr.server.strategy import Strategy as LegacyStrategy
 from flwr.serverapp.strategy import Result, Strategy
 
@@ -115,6 +114,8 @@ _SKIPPED: Final[Mapping[str, Any]] = {"configure_fit": [], "configure_evaluate":
 _TIMEOUT: Final = "timeout"
 _FLOWERS_TIMEOUT: Final = inspect.signature(Strategy.start).parameters[_TIMEOUT].default
 WATCHED: Final = "__hanse_watched__"
+EMPTY_TENSOR_KEY: Final = "_empty"
+"""The name under which the older API sends an empty list of arrays. The self-test compares it."""
 
 
 _Call = method_calls.Call
@@ -395,8 +396,14 @@ class Watch:
                 result = call.method(*bound.args, **bound.kwargs)
         except kept_rounds.RoundsOver:
             result = self._result
-        if call.is_outermost and isinstance(result, Result) and len(result.arrays):
-            self._observer.returned(result.arrays)
+        else:
+            if kept_rounds.is_flowers(call.method):
+                self._local.initial_arrays = bound.arguments["initial_arrays"]
+        if call.is_outermost:
+            # Flower's loop returns its initial arrays if no round has made any. They are no trained model.
+            initial_arrays = vars(self._local).pop("initial_arrays", None)
+            if isinstance(result, Result) and len(result.arrays) and result.arrays is not initial_arrays:
+                self._observer.returned(result.arrays)
         return result
 
     def _evaluating(self, evaluate_fn: Any) -> Any:

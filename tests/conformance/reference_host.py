@@ -23,6 +23,7 @@ from flwr.common.serde import context_from_proto, context_to_proto
 from flwr.proto.message_pb2 import Context as ProtoContext
 from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp import strategy as strategies
+from flwr.serverapp.strategy import strategy_utils
 from flwr.supercore.inflatable.inflatable_object import get_all_nested_objects
 from flwr.supercore.inflatable.inflatable_utils import inflate_object_from_contents
 from flwr.supercore.object_ref import load_app
@@ -229,6 +230,29 @@ class MemoryGrid(Grid):
         return sorted(collected, key=lambda reply: order[reply.metadata.reply_to_message_id])
 
 
+def order_replies(grid):
+    """Sort the replies of Flower's own helper, which has them in their order of arrival.
+
+    Between its pulls, the helper sleeps for a second, and lists the nodes. The first only takes time, and the
+    second must not count as a call of the app.
+    """
+    flowers = strategy_utils.send_and_receive
+
+    def send_and_receive(grid, messages, timeout):
+        replies = flowers(grid, messages, timeout)
+        return sorted(replies, key=lambda reply: reply.metadata.src_node_id)
+
+    def wait_for_reply(seconds):
+        with grid.changed:
+            if sys._getframe(1).f_code is flowers.__code__:
+                grid.calls -= 1
+            if not grid.replies:
+                grid.changed.wait(min(seconds, 0.05))
+
+    sys.modules[strategies.Strategy.__module__].send_and_receive = send_and_receive
+    strategy_utils.sleep = wait_for_reply
+
+
 def identify(node_id):
     """Tell Flower which node of which run this process is."""
     TaskIdentity.run_id, TaskIdentity.node_id, TaskIdentity.task_id = RUN_ID, node_id, TASK_ID
@@ -269,6 +293,7 @@ def main(path):
     os.chdir(pathlib.Path(spec["work"], "server"))
     identify(SERVER_NODE_ID)
     grid = MemoryGrid(nodes)
+    order_replies(grid)
     app = (
         app_of_strategy(spec)
         if spec["strategy"]

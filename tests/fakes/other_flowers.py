@@ -28,7 +28,22 @@ OWN_GENERATOR: Edit = (
     "np.random.normal(",
     "np.random.default_rng(0).normal(",
 )
-RENAMED_NAME: Edit = ("supercore/exit/exit_code.py", "EXIT_CODE_HELP", "EXIT_CODE_TEXTS")
+OTHER_SECAGG_RECORD: Edit = (
+    "common/secure_aggregation/secaggplus_constants.py",
+    '"secaggplus_configs"',
+    '"secaggplus_settings"',
+)
+RENAMED_HELPER: tuple[Edit, ...] = (
+    ("serverapp/strategy/strategy.py", "send_and_receive", "exchange"),
+    ("serverapp/strategy/strategy_utils.py", "send_and_receive", "exchange"),
+)
+
+
+def rename(old: str, new: str) -> tuple[Edit, ...]:
+    """Return the edits that give something another name throughout Flower."""
+    package = flower_versions.locate()
+    files = (path for path in package.rglob("*.py") if old.encode() in path.read_bytes())
+    return tuple((path.relative_to(package).as_posix(), old, new) for path in files)
 
 
 def read_edited(*edits: Edit) -> dict[str, str]:

@@ -6,11 +6,10 @@ from typing import Any
 import numpy as np
 import pytest
 from flwr.app import ArrayRecord, Message, MetricRecord, RecordDict
-from flwr.serverapp import Grid
 from flwr.supercore.logger import FLOWER_LOGGER
 from flwr.supercore.task_identity import TaskIdentity
 
-from federation.flower import host
+from federation.flower import batches, host
 
 
 class Recorder:
@@ -65,7 +64,7 @@ def process() -> Iterator[None]:
     TaskIdentity._run_id, TaskIdentity._node_id, TaskIdentity._task_id = before
 
 
-class FakeGrid(Grid):
+class FakeGrid(batches.BatchGrid):
     """Six nodes that answer at once, each with its own model and number of examples."""
 
     def __init__(self, ndarray: Callable[[int], np.ndarray[Any, Any]]) -> None:
@@ -83,10 +82,10 @@ class FakeGrid(Grid):
     def get_node_ids(self) -> Iterable[int]:
         return [11, 12, 13, 14, 15, 16]
 
-    def push_messages(self, messages: Iterable[Message]) -> Iterable[str]:
+    def _push_without_waiting(self, messages: Iterable[Message]) -> list[str]:
         raise NotImplementedError
 
-    def pull_messages(self, message_ids: Iterable[str]) -> Iterable[Message]:
+    def _pull_arrived(self, message_ids: Iterable[str] | None) -> list[Message]:
         raise NotImplementedError
 
     def send_and_receive(

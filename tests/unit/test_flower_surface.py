@@ -21,6 +21,7 @@ from federation.apps import flower_versions
 from federation.flower import averages, internals, randomness, scripts, watch
 from hanse.apps.packages import stock_images
 from hanse.simulation.dry_run import in_process_grid
+from tests.fakes import earlier_releases
 
 ROOT = Path(__file__).resolve().parents[2]
 PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
@@ -106,7 +107,8 @@ def test_the_table_and_the_manual_have_each_function_that_hanse_patches() -> Non
         (module, names) for module, names in (scripts.START_FUNCTIONS | scripts.SLOW_MODULES).items()
     }
 
-    with_effect = (use for use in internals.PATCHES if use.check not in (None, internals.Check.SERIALIZATION))
+    permanent = (None, internals.Check.SERIALIZATION, internals.Check.ORDER)
+    with_effect = (use for use in internals.PATCHES if use.check not in permanent)
     assert patched == {name.rpartition(".")[2] for use in with_effect for name in use.names}
     assert of_scripts == {(use.module, use.names) for use in internals.PATCHES if use.check is None}
     page = (ROOT / "docs/contribute/patches.md").read_text()
@@ -128,9 +130,17 @@ def test_each_grid_takes_all_that_the_installed_flowers_grid_takes(cls: type) ->
         assert set(list_parameters(Grid, name)) <= set(list_parameters(cls, name)), name
 
 
-def test_the_tested_versions_are_those_that_an_installation_may_get() -> None:
-    dependencies = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["dependencies"]
+def list_allowed_flowers(checkout: Path) -> tuple[str, ...]:
+    dependencies = tomllib.loads((checkout / "pyproject.toml").read_text())["project"]["dependencies"]
     (flower,) = (needed for needed in map(Requirement, dependencies) if needed.name == "flwr")
-    allowed = tuple(f"1.{minor}" for minor in range(100) if flower.specifier.contains(f"1.{minor}.0"))
-    assert allowed == flower_versions.TESTED
+    return tuple(f"1.{minor}" for minor in range(100) if flower.specifier.contains(f"1.{minor}.0"))
+
+
+def test_the_hub_knows_the_flower_of_the_previous_release(tmp_path: Path) -> None:
+    previous = earlier_releases.checkout(earlier_releases.PREVIOUS, tmp_path, "pyproject.toml")
+    assert list_allowed_flowers(previous)[-1] == flower_versions.OF_PREVIOUS_RELEASE
+
+
+def test_the_tested_versions_are_those_that_an_installation_may_get() -> None:
+    assert list_allowed_flowers(ROOT) == flower_versions.TESTED
     assert Version(flower_versions.OLDEST_LOCKED) <= Version(stock_images.packages()["flwr"])

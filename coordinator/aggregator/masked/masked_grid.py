@@ -177,11 +177,11 @@ class MaskedGrid(grid.HanseGrid):
             self._driver.report_fault(stranger, 0, reasons.ClusterReason.NOT_A_MEMBER, why)
         return [node for node in nodes if node.node in self._member_nodes]
 
-    def push_messages(self, messages: Iterable[Message]) -> list[str]:
+    def _push_without_waiting(self, messages: Iterable[Message]) -> list[str]:
         batch = list(messages)
         if any(events.kind_of(message.metadata.message_type) is events.Kind.TRAIN for message in batch):
             strategies.refuse_messages("The ServerApp fetches updates one by one")
-        return super().push_messages(batch)
+        return super()._push_without_waiting(batch)
 
     def _exchange(self, phase: grid.Phase, timeout: float | None) -> list[Message]:
         headers = [outgoing.header for _, outgoing in phase.sent]

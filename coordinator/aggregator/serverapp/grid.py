@@ -14,7 +14,6 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from pathlib import Path
 
 from flwr.app import DEFAULT_TTL, ArrayRecord, Message, RecordDict
-from flwr.serverapp import Grid
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.driver import app_handle, payloads
@@ -27,9 +26,9 @@ from coordinator.aggregator.serverapp import observer
 from coordinator.aggregator.sizing import monitor
 from federation.api import gate_terms
 from federation.flower import arrays as flower_arrays
-from federation.flower import kept_rounds
+from federation.flower import batches, host, kept_rounds
 from federation.flower import messages as flower_messages
-from federation.flower.host import NodeInfo, Run
+from federation.flower.host import Run
 from federation.system import releases
 from federation.system.version import VERSION
 from federation.telemetry import logs
@@ -68,7 +67,7 @@ class Phase:
         return min(self.kinds, key=_KINDS.index)
 
 
-class HanseGrid(Grid):
+class HanseGrid(batches.BatchGrid):
     """Flower's Grid, using the driver of one training."""
 
     def __init__(
@@ -161,9 +160,9 @@ class HanseGrid(Grid):
         """Return the ids of the current nodes, ascending. They do not change while a batch is open."""
         return [node.node for node in self._give_nodes()]
 
-    def get_nodes(self) -> list[NodeInfo]:
+    def get_nodes(self) -> list[host.NodeInfo]:
         """Return the same nodes with the names of their clusters."""
-        return [NodeInfo(node_id=node.node, name=node.cluster) for node in self._give_nodes()]
+        return [host.describe_node(node.node, node.cluster) for node in self._give_nodes()]
 
     def _give_nodes(self) -> list[entries.Node]:
         nodes = self._list_nodes()
@@ -184,8 +183,7 @@ class HanseGrid(Grid):
             if reply.has_content() and events.kind_of(reply.metadata.message_type) is events.Kind.EVALUATE:
                 self._observer.cluster_evaluated(self._clusters.get(node, str(node)), reply)
 
-    def push_messages(self, messages: Iterable[Message]) -> list[str]:
-        """Send messages. `pull_messages` fetches their replies."""
+    def _push_without_waiting(self, messages: Iterable[Message]) -> list[str]:
         phase = self._build_phase(messages)
         if phase is None:
             return []
@@ -193,16 +191,9 @@ class HanseGrid(Grid):
         self._push(phase, batch, timeout=None)
         return list(phase.messages)
 
-    def pull_messages(  # type: ignore[override,unused-ignore]  # the signature of Flower 1.43
-        self, reply_to_message_ids: Iterable[str] | None = None, *, message_ids: Iterable[str] | None = None
-    ) -> list[Message]:
-        """Return new replies since the last call, ordered by node id. Each reply is returned once.
-
-        Args:
-            reply_to_message_ids: The messages whose replies are wanted; None for all pushed messages.
-            message_ids: The name of that parameter up to Flower 1.42.
-        """
-        before, fetched = self._history.pull(flower_messages.choose_filter(reply_to_message_ids, message_ids))
+    def _pull_arrived(self, message_ids: Iterable[str] | None) -> list[Message]:
+        """Return the new replies, ordered by node id."""
+        before, fetched = self._history.pull(message_ids)
         for message in fetched:
             self._sent.pop(message.metadata.reply_to_message_id, None)
         replayed = [self._load_result(outcome, self._sent.pop(outcome.message_id)) for outcome in before]

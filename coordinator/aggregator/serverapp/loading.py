@@ -22,6 +22,7 @@ from flwr.serverapp import strategy as strategies
 
 from federation import strategies as own_strategies
 from federation.api import gate_terms
+from federation.apps import errors as app_errors
 from federation.flower import messages as flower_messages
 from federation.flower import older_clients
 
@@ -110,7 +111,7 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
     For a strategy that wraps another one, such as Flower's for differential privacy, the parameter `strategy`
     has the name of the inner strategy (default: FedAvg), and `strategy.NAME` has its parameters.
 
-    Raises: StrategyInvalidError.
+    Raises: StrategyInvalidError, UnfitFlower.
     """
     classes = {
         cls: getattr(strategies, cls) for cls in strategies.__all__ if cls not in ("Strategy", "Result")
@@ -134,6 +135,8 @@ def build(name: str, arguments: Mapping[str, Any]) -> strategies.Strategy:
         _check_type(argument, arguments[argument], accepted[argument].annotation)
     try:
         built: strategies.Strategy = classes[name](**arguments)
+    except app_errors.UnfitFlower:
+        raise
     except Exception as error:
         raise StrategyInvalidError(f"spec.strategy.parameters: {name} refuses them: {error}") from error
     return built
@@ -188,7 +191,7 @@ def _arrays_of_a_client(grid: Grid) -> ArrayRecord:
     node = min(grid.get_node_ids())
     answers = list(
         grid.send_and_receive(
-            [Message(flower_messages.parameters_request(), node, flower_messages.GET_PARAMETERS)]
+            [Message(older_clients.build_parameters_request(), node, flower_messages.GET_PARAMETERS)]
         )
     )
     if not answers:

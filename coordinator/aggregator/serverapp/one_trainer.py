@@ -22,7 +22,7 @@ class OneTrainerGrid(grid.HanseGrid):
     trainer: int
     """The node that gets every Train message."""
 
-    def push_messages(self, messages: Iterable[Message]) -> list[str]:
+    def _push_without_waiting(self, messages: Iterable[Message]) -> list[str]:
         """The app expects an id for each message, so the trainer gets all of them.
 
         The app's messages keep their nodes. Otherwise FedBuff would take these for idle, and send ever more.
@@ -32,7 +32,7 @@ class OneTrainerGrid(grid.HanseGrid):
         for message, _ in addressed:
             message.metadata.dst_node_id = self.trainer
         try:
-            return super().push_messages(batch)
+            return super()._push_without_waiting(batch)
         finally:
             for message, node in reversed(addressed):
                 message.metadata.dst_node_id = node

@@ -11,7 +11,7 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Mapping, Sequence
 
-from coordinator.operator.planning import retries, snapshot
+from coordinator.operator.planning import edge_flowers, retries, snapshot
 from federation.api import sentences
 from federation.api.fields import client_settings
 from federation.api.statuses import reasons
@@ -78,4 +78,4 @@ def find_warnings(
     # An evaluation copies its training's overrides, and asks only some of the clusters.
     if training.evaluates is None and len(selected) >= training.spec.clusters.minimum:
         findings += resolver.find_unused({*used, *(clients.matched[name] for name in unchanged)})
-    return [*findings, *resolver.check_ranks(used)]
+    return [*findings, *resolver.check_ranks(used), *edge_flowers.find_outdated(snap, selected)]

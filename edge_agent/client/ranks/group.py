@@ -92,6 +92,8 @@ class RankGroup:
         if trains and not all(result.has_joined for result, _ in results.values()):
             return Message(Error(error_codes.APP_RAISED, NO_PROCESS_GROUP), reply_to=message)
         first, *others = (results[rank][0].summary for rank in sorted(results))
+        if self.adds_noise:  # each rank draws its own, so different weights show no mistake
+            first = agreement.Summary(first.metrics)
         for warning in self._comparison.find_warnings(first, others):
             app_output.warn(self._output, warning)
         context.state = merge_states(

@@ -71,7 +71,7 @@ class TrainingCondition(Documented):
     )
     CLIENT_WARNING = (
         "ClientWarning",
-        "The resources or ranks of some clients are probably not as intended. Absent otherwise.",
+        "The resources, ranks or Flower of some clients are probably not as intended. Absent otherwise.",
     )
     RULE_WARNING = (
         "RuleWarning",
@@ -343,6 +343,10 @@ class TrainingReason(Documented):
         "the list.",
     )
     MORE_RANKS_THAN_GPUS = "MoreRanksThanGpus", "A client has more ranks than GPUs. Make the numbers equal."
+    FLOWER_TOO_OLD = (
+        "FlowerTooOld",
+        "The Flower at some edges is older than the app requires. The message lists them, and the next step.",
+    )
     # SizeWarning
     LIMIT_TOO_LOW = "LimitTooLow", "A limit is probably too low. Raise it to the value in the message."
     JOURNAL_GROWS = (

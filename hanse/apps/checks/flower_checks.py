@@ -35,7 +35,7 @@ def verify(session: Session, app: Path, lock: locks.Lock) -> None:
             ) from error
     if refusal := verdict.describe_refusal():
         raise Refused(refusal)
-    for fallback in verdict.list_fallbacks():
-        session.note(fallback)
+    for limit in (*verdict.list_restrictions(), *verdict.list_fallbacks()):
+        session.note(limit)
     if not verdict.failures:
         session.note(f"Flower {flower.version} has passed all checks")

@@ -7,6 +7,7 @@ import importlib
 import pkgutil
 from collections.abc import Iterator, Sequence
 
+from federation.apps import flower_changes
 from hanse.apps.importer import entry_points
 from hanse.apps.importer.sources import Source, read_keywords
 
@@ -16,6 +17,7 @@ _NAMES = {
     "parameters_to_weights": "flwr.common.parameters_to_ndarrays",
     "ParametersRes": "flwr.common.GetParametersRes",
     "KerasClient": "flwr.client.NumPyClient",
+    **{name: f"the number {number}" for name, number in flower_changes.REMOVED_NUMBERS.items()},
 }
 _KEYWORDS = {
     "eval_fn": "evaluate_fn, which takes (server_round, parameters, config)",

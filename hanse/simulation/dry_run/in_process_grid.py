@@ -7,16 +7,15 @@ import uuid
 from collections.abc import Iterable, Mapping
 
 from flwr.app import Message, RecordDict
-from flwr.serverapp import Grid
 
 from coordinator.aggregator.updates import consistency
-from federation.flower import host, messages
+from federation.flower import batches, host, messages
 from hanse.simulation.dry_run import edges
 
 RUN_ID = 1
 
 
-class DirectGrid(Grid):
+class DirectGrid(batches.BatchGrid):
     def __init__(self, nodes: Mapping[int, edges.Edge], names: Mapping[int, str]) -> None:
         self._nodes, self._names = nodes, names
         self._replies: dict[str, Message] = {}
@@ -44,22 +43,19 @@ class DirectGrid(Grid):
         return list(self._nodes)
 
     def get_nodes(self) -> list[host.NodeInfo]:
-        return [host.NodeInfo(node_id=node, name=self._names[node]) for node in self._nodes]
+        return [host.describe_node(node, self._names[node]) for node in self._nodes]
 
-    def push_messages(self, messages: Iterable[Message]) -> list[str]:
+    def _push_without_waiting(self, messages: Iterable[Message]) -> list[str]:
         with self._lock:
             return list(map(self._deliver, messages))
 
-    def pull_messages(  # type: ignore[override,unused-ignore]  # the signature of Flower 1.43
-        self, reply_to_message_ids: Iterable[str] | None = None, *, message_ids: Iterable[str] | None = None
-    ) -> list[Message]:
-        chosen = messages.choose_filter(reply_to_message_ids, message_ids)
-        wanted = list(self._replies if chosen is None else chosen)
+    def _pull_arrived(self, message_ids: Iterable[str] | None) -> list[Message]:
+        wanted = list(self._replies if message_ids is None else message_ids)
         return [self._replies.pop(message_id) for message_id in wanted if message_id in self._replies]
 
     def send_and_receive(self, messages: Iterable[Message], *, timeout: float | None = None) -> list[Message]:
         # Flower's strategies stop if one edge lacks a metric, which an aggregator tolerates.
-        return consistency.with_all_metrics(self.pull_messages(self.push_messages(messages)))
+        return consistency.with_all_metrics(self._pull_arrived(self._push_without_waiting(messages)))
 
     def _deliver(self, message: Message) -> str:
         message_id = uuid.uuid4().hex

@@ -14,12 +14,16 @@ from tests.fakes import other_flowers
 GRID = "serverapp/grid/grid.py"
 BROKEN = {
     "nothing": ((), None),
-    "renamed-name": ((other_flowers.RENAMED_NAME,), Check.NAMES),
+    "renamed-name": (other_flowers.rename("TaskIdentity", "Identity"), Check.NAMES),
     "new-grid-method": (((GRID, "def get_node_ids(", "def list_node_ids("),), Check.GRID),
     "new-grid-option": (
         ((GRID, "def get_node_ids(self", "def get_node_ids(self, *, idle=False"),),
         Check.GRID_OPTIONS,
     ),
+    "polling-loop": (other_flowers.RENAMED_HELPER, Check.ORDER),
+    "renamed-exit-codes": (other_flowers.rename("ExitCode", "ExitNumber"), Check.EXIT_CODES),
+    "other-secagg-record": ((other_flowers.OTHER_SECAGG_RECORD,), Check.SECAGG),
+    "renamed-start-grid": (other_flowers.rename("start_grid", "run_grid"), Check.OLDER_API),
     "other-average": ((other_flowers.OTHER_AVERAGE,), Check.AVERAGE),
     "other-loop": ((other_flowers.OTHER_LOOP,), Check.ROUND_LOOP),
     "own-generator": ((other_flowers.OWN_GENERATOR,), Check.NOISE),
@@ -34,9 +38,7 @@ BROKEN = {
 @pytest.mark.parametrize(("edits", "check"), BROKEN.values(), ids=BROKEN)
 def test_a_flower_with_one_change_fails_exactly_that_check(tmp_path, edits, check) -> None:
     verdict = compatibility.run_self_test(os.environ | other_flowers.install(tmp_path, *edits))
-    # Flower's own modules need a private name too, so other checks may fail after that one.
-    failed = list(verdict.failures)[:1] if check is Check.NAMES else list(verdict.failures)
-    assert (verdict.version, failed) == (other_flowers.VERSION, [check] if check else [])
+    assert (verdict.version, list(verdict.failures)) == (other_flowers.VERSION, [check] if check else [])
 
 
 @pytest.mark.parametrize(
@@ -44,14 +46,22 @@ def test_a_flower_with_one_change_fails_exactly_that_check(tmp_path, edits, chec
 )
 def test_an_essential_failure_refuses_the_app(check: str) -> None:
     refusal = compatibility.Verdict("1.99.0", {Check.SERIALIZATION: "a", check: "why"}).describe_refusal()
-    assert all(word in refusal for word in ("1.99.0", f'"{check}"', "(why)", "known to work is 1.42"))
+    assert all(word in refusal for word in ("1.99.0", f'"{check}"', "(why)", "known to work is 1.47"))
 
 
 @pytest.mark.parametrize("check", [Check.SERIALIZATION, Check.AVERAGE, Check.ROUND_LOOP, Check.GRID_OPTIONS])
 def test_other_failures_are_reported_and_only_the_average_refuses_masks(check: Check) -> None:
     verdict = compatibility.Verdict("1.99.0", {check: "why"})
     assert (verdict.describe_refusal(), len(verdict.list_fallbacks())) == ("", 1)
-    assert bool(verdict.describe_refusal(masks_updates=True)) == (check is Check.AVERAGE)
+    assert bool(verdict.describe_refusal(Check.AVERAGE)) == (check is Check.AVERAGE)
+
+
+@pytest.mark.parametrize("check", [Check.ORDER, Check.OLDER_API, Check.SECAGG, Check.NODE_NAMES])
+def test_a_check_that_only_some_apps_need_refuses_only_those(check: Check) -> None:
+    verdict = compatibility.Verdict("1.99.0", {check: "why"})
+    assert (verdict.describe_refusal(), verdict.describe_refusal(Check.AVERAGE)) == ("", "")
+    assert f'"{check}"' in verdict.describe_refusal(check)
+    assert (len(verdict.list_restrictions()), verdict.list_fallbacks()) == (1, [])
 
 
 COUNT_PROCESSES = """
@@ -77,7 +87,7 @@ def test_the_self_test_runs_once_for_an_untested_version_and_never_for_a_tested_
 
 @pytest.mark.parametrize(
     ("version", "is_tested"),
-    [("1.42.3", True), ("1.43.0", False), ("1.42.0.dev20261021", False), ("1.4.2", False)],
+    [("1.47.3", True), ("1.48.0", False), ("1.42.0", False), ("1.47.0.dev20261021", False), ("1.4.7", False)],
 )
 def test_only_releases_of_the_listed_minor_versions_are_tested(version: str, is_tested: bool) -> None:
     assert flower_versions.is_tested(version) == is_tested

@@ -156,9 +156,8 @@ def test_a_run_has_its_id_and_overrides() -> None:
     ],
 )
 def test_exits_of_apps_are_told_apart(error: Exception, want_code: int, want_name: str) -> None:
-    """Flower's exit codes become reasons, with its advice and the app's words."""
+    """Flower's exit codes become reasons, with the app's words."""
     app_exit = host.app_exit(error)
     assert app_exit is not None
     assert (app_exit.code, app_exit.name, app_exit.message) == (want_code, want_name, str(error))
-    assert app_exit.help
     assert host.app_exit(ValueError("x")) is None

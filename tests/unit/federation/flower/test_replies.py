@@ -41,7 +41,10 @@ def test_a_reply_may_stand_in_for_another() -> None:
 
 def test_the_older_apis_parameters() -> None:
     """A request that a NumPyClient understands, and what is in its answer."""
-    assert recorddict_compat.recorddict_to_getparametersins(flower_messages.parameters_request()).config == {}
+    assert (
+        recorddict_compat.recorddict_to_getparametersins(older_clients.build_parameters_request()).config
+        == {}
+    )
     answer = GetParametersRes(Status(Code.OK, ""), ndarrays_to_parameters([np.ones(2), np.zeros((1, 3))]))
     content = recorddict_compat.getparametersres_to_recorddict(answer, keep_input=True)
     arrays = older_clients.parameters_in(content)

@@ -54,6 +54,6 @@ def test_a_flower_that_fails_an_essential_check_leaves_the_earlier_lock(tmp_path
     app = write_app(tmp_path, "flwr>=1.99", "curves")
     locking.ensure(session, app, IMAGES)
     earlier = (app / locks.FILE).read_bytes()
-    with pytest.raises(Refused, match=r"Flower 1\.99\.0.*noise hooks.*known to work is 1\.42"):
+    with pytest.raises(Refused, match=r"Flower 1\.99\.0.*noise hooks.*known to work is 1\.47"):
         locking.write(session, app)
     assert (app / locks.FILE).read_bytes() == earlier
