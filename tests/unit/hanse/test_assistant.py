@@ -13,11 +13,13 @@ from typing import Any
 
 import mcp
 import pytest
+from mcp.shared.memory import create_connected_server_and_client_session as connect
 from mcp.types import ElicitRequestFormParams, ElicitResult
 
 from coordinator.operator.storage import round_histories
 from federation.kube import client
 from federation.models import round_history
+from federation.system import version
 from hanse import assistant
 from hanse.common.session.session import Session
 from tests.fakes import api_server, resource_states
@@ -52,23 +54,28 @@ async def hub(tmp_path: pathlib.Path) -> AsyncIterator[api_server.ApiServer]:
         yield server
 
 
-async def ask(connected: mcp.Client, tool: str, **arguments: Any) -> Any:
+async def ask(connected: mcp.ClientSession, tool: str, **arguments: Any) -> Any:
     """Return what a tool answers."""
     answer = await connected.call_tool(tool, arguments)
-    assert not answer.is_error, answer
-    assert answer.structured_content is not None
-    return answer.structured_content.get("result", answer.structured_content)
+    assert not answer.isError, answer
+    assert answer.structuredContent is not None
+    return answer.structuredContent.get("result", answer.structuredContent)
+
+
+async def is_suspended(api: client.Client) -> bool:
+    stored = await api.get("FederatedTraining", "running", "cardiology")
+    return bool(stored["spec"]["suspend"])
 
 
 async def test_an_assistant_reads_the_hub(hub: api_server.ApiServer) -> None:
     """What apps and sites wrote is marked, and no tool changes anything."""
     async with (
         await client.Client.connect(hub.kubeconfig) as api,
-        mcp.Client(assistant.server(Session().with_api(api))) as connected,
+        connect(assistant.server(Session().with_api(api))) as connected,
     ):
         tools = (await connected.list_tools()).tools
         assert {tool.name for tool in tools} == READS
-        assert all(tool.annotations and tool.annotations.read_only_hint for tool in tools)
+        assert all(tool.annotations and tool.annotations.readOnlyHint for tool in tools)
         listed = await ask(connected, "list_trainings")
         assert [(entry["training"], entry["state"]) for entry in listed] == [
             ("cardiology/failed", "Failed"), ("cardiology/running", "Running"),
@@ -106,44 +113,79 @@ async def test_an_assistant_gets_a_sentence_for_an_error(
 ) -> None:
     async with (
         await client.Client.connect(hub.kubeconfig) as api,
-        mcp.Client(assistant.server(Session().with_api(api))) as connected,
+        connect(assistant.server(Session().with_api(api))) as connected,
     ):
         answer = await connected.call_tool("get_training", {"training": training})
-        assert answer.is_error
+        assert answer.isError
         assert want in str(answer.content)
 
 
-@pytest.mark.parametrize("mode", ["legacy", "auto"])
-async def test_a_change_needs_the_users_confirmation(hub: api_server.ApiServer, mode: str) -> None:
-    """With older and newer clients. The question names the training."""
+@pytest.mark.parametrize(
+    "tool, was_suspended, question, done",
+    [
+        ("suspend_training", False, "Suspend cardiology/running?", "cardiology/running is suspended."),
+        ("resume_training", True, "Resume cardiology/running?", "cardiology/running resumes."),
+    ],
+)
+async def test_a_change_needs_the_users_confirmation(
+    hub: api_server.ApiServer, tool: str, was_suspended: bool, question: str, done: str
+) -> None:
+    """The question names the training, and only a clear yes changes it."""
+    refusals = [
+        ElicitResult(action="accept", content={"confirmed": False}),
+        ElicitResult(action="decline", content={"confirmed": True}),
+        ElicitResult(action="cancel"),
+    ]
+    answers = iter([*refusals, ElicitResult(action="accept", content={"confirmed": True})])
     questions: list[str] = []
-    confirmed = False
 
-    async def answer(_: Any, question: Any) -> ElicitResult:
-        assert isinstance(question, ElicitRequestFormParams)
-        questions.append(question.message)
-        return ElicitResult(action="accept", content={"confirmed": confirmed})
+    async def answer(context: Any, params: Any) -> ElicitResult:
+        assert isinstance(params, ElicitRequestFormParams)
+        questions.append(params.message)
+        return next(answers)
 
     async with (
         await client.Client.connect(hub.kubeconfig) as api,
-        mcp.Client(
-            assistant.server(Session().with_api(api), changes=True), mode=mode, elicitation_callback=answer
+        connect(
+            assistant.server(Session().with_api(api), changes=True), elicitation_callback=answer
         ) as connected,
     ):
-        hints = {tool.name: tool.annotations for tool in (await connected.list_tools()).tools}
-        assert [name for name, hint in hints.items() if hint and hint.destructive_hint] == [
-            "suspend_training"
-        ]
-        running = {"training": "cardiology/running"}
-        refused = await connected.call_tool("suspend_training", running)
-        assert refused.is_error and "Nothing was changed" in str(refused.content)
-        stored = await api.get("FederatedTraining", "running", "cardiology")
-        assert not stored["spec"]["suspend"]
-        confirmed = True
-        assert await ask(connected, "suspend_training", **running) == "cardiology/running is suspended."
-        stored = await api.get("FederatedTraining", "running", "cardiology")
-        assert stored["spec"]["suspend"]
-        assert questions[0].startswith("Suspend cardiology/running?")
+        await api.patch("FederatedTraining", "running", "cardiology", {"spec": {"suspend": was_suspended}})
+        for _ in refusals:
+            refused = await connected.call_tool(tool, {"training": "cardiology/running"})
+            assert refused.isError and "the user did not confirm it" in str(refused.content)
+            assert await is_suspended(api) == was_suspended
+        assert await ask(connected, tool, training="cardiology/running") == done
+        assert await is_suspended(api) != was_suspended
+    assert len(questions) == 4 and all(asked.startswith(question) for asked in questions)
+
+
+@pytest.mark.parametrize("tool, was_suspended", [("suspend_training", False), ("resume_training", True)])
+async def test_an_assistant_that_cannot_ask_the_user_changes_nothing(
+    hub: api_server.ApiServer, tool: str, was_suspended: bool
+) -> None:
+    """Nor can it pass the confirmation as an argument."""
+    async with (
+        await client.Client.connect(hub.kubeconfig) as api,
+        connect(assistant.server(Session().with_api(api), changes=True)) as connected,
+    ):
+        await api.patch("FederatedTraining", "running", "cardiology", {"spec": {"suspend": was_suspended}})
+        refused = await connected.call_tool(tool, {"training": "cardiology/running", "confirmed": True})
+        assert refused.isError and "this assistant cannot ask the user" in str(refused.content)
+        assert await is_suspended(api) == was_suspended
+
+
+async def test_the_changes_take_only_a_name_and_suspending_is_destructive() -> None:
+    async with connect(assistant.server(Session(), changes=True)) as connected:
+        tools = (await connected.list_tools()).tools
+    assert {
+        tool.name: (
+            list(tool.inputSchema["properties"]),
+            tool.annotations and tool.annotations.destructiveHint,
+        )
+        for tool in tools
+        if tool.name not in READS
+    } == {"suspend_training": (["training"], True), "resume_training": (["training"], False)}
 
 
 @pytest.mark.slow
@@ -151,7 +193,9 @@ async def test_an_assistant_starts_the_command(hub: api_server.ApiServer) -> Non
     """As a process, whose standard output has the protocol and nothing else."""
     words = ["-m", "hanse.cli.main", "mcp", "--kubeconfig", str(hub.kubeconfig)]
     command = mcp.StdioServerParameters(command=sys.executable, args=words, env=dict(os.environ))
-    async with mcp.Client(mcp.stdio_client(command)) as connected:
+    async with mcp.stdio_client(command) as streams, mcp.ClientSession(*streams) as connected:
+        server = (await connected.initialize()).serverInfo
+        assert (server.name, server.version) == ("hanse", version.version())
         assert {tool.name for tool in (await connected.list_tools()).tools} == READS
         assert len(await ask(connected, "list_trainings", namespace="cardiology")) == 2
 
