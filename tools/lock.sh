@@ -19,20 +19,21 @@ compile() {
     fi
 }
 compile base pyproject.toml requirements/build.in "$@"
-# Only the tracker imports MLflow, so the locks from which clients get their packages omit it.
-without_mlflow=(--excludes requirements/tracker.in)
-compile runtime pyproject.toml requirements/build.in "${without_mlflow[@]}" -c requirements/base.txt "$@"
+# The locks from which images and standalone edges get their packages omit what only the tracker and `hanse mcp`
+# import. Flower requires mcp, so install these locks with --no-deps.
+for_images=(--excludes requirements/tracker.in --excludes requirements/assistant.in)
+compile runtime pyproject.toml requirements/build.in "${for_images[@]}" -c requirements/base.txt "$@"
 compile tracker requirements/tracker.in -c requirements/base.txt "$@"
 compile edge requirements/edge.in -c requirements/base.txt "$@"
-compile s3 pyproject.toml requirements/build.in "${without_mlflow[@]}" --extra s3 --extra tracing -c requirements/base.txt "$@"
-compile sklearn pyproject.toml requirements/build.in "${without_mlflow[@]}" --extra sklearn -c requirements/base.txt "$@"
+compile s3 pyproject.toml requirements/build.in "${for_images[@]}" --extra s3 --extra tracing -c requirements/base.txt "$@"
+compile sklearn pyproject.toml requirements/build.in "${for_images[@]}" --extra sklearn -c requirements/base.txt "$@"
 compile dev pyproject.toml requirements/build.in --extra dev --extra s3 --extra tracing -c requirements/s3.txt -c requirements/base.txt "$@"
 compile bench pyproject.toml requirements/build.in --extra bench -c requirements/base.txt "$@"
 compile torch pyproject.toml requirements/build.in --extra dev --extra s3 --extra tracing --extra torch -c requirements/dev.txt "$@"
 compile lora pyproject.toml requirements/build.in --extra dev --extra s3 --extra tracing --extra torch --extra lora -c requirements/torch.txt "$@"
 # The images have no development tools. Subtracting those would also remove what both need.
-compile image-torch pyproject.toml requirements/build.in "${without_mlflow[@]}" --extra torch -c requirements/torch.txt "$@"
-compile image-transformers pyproject.toml requirements/build.in "${without_mlflow[@]}" --extra torch --extra lora -c requirements/lora.txt "$@"
+compile image-torch pyproject.toml requirements/build.in "${for_images[@]}" --extra torch -c requirements/torch.txt "$@"
+compile image-transformers pyproject.toml requirements/build.in "${for_images[@]}" --extra torch --extra lora -c requirements/lora.txt "$@"
 compile xgboost requirements/xgboost.in requirements/build.in -c requirements/lora.txt "$@"
 compile nvflare requirements/nvflare.in requirements/build.in -c requirements/torch.txt -c requirements/bench.txt "$@"
 compile real-tables requirements/real-tables.in requirements/build.in -c requirements/torch.txt -c requirements/xgboost.txt "$@"

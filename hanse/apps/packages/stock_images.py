@@ -33,7 +33,7 @@ UNBOUND = {
         "pyarrow",
         "mlflow-skinny",
     },
-    "flwr": {"grpcio-health-checking"},
+    "flwr": {"mcp"},
 }
 """Requirements of Hanse and Flower that do not constrain an app's lock, and neither do their dependencies.
 

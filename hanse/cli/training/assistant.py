@@ -34,9 +34,12 @@ def serve(
     try:
         from hanse import assistant
     except ModuleNotFoundError as error:
-        if (error.name or "").partition(".")[0] not in ("mcp", "mcp_types"):
+        if (error.name or "").partition(".")[0] != "mcp":
             raise
-        raise Refused("the package mcp is missing; install it with `pip install 'hanse[mcp]'`") from error
+        raise Refused(
+            "the mcp package is missing, which Hanse's images and standalone edges omit; run this command "
+            "where Hanse was installed with `pip install 'hanse[mcp]'`"
+        ) from error
 
     async def serve_hub(hub: Session) -> None:
         # A cancellation would wait for the thread that reads standard input, which may stay open forever.

@@ -1,7 +1,12 @@
-"""The packages of each image satisfy all their requirements, as `pip check` would say."""
+"""The packages of each image satisfy all their requirements, as `pip check` would say.
+
+The exception is mcp, which Flower requires but does not import for a ClientApp or a ServerApp.
+"""
 
 import importlib.metadata
 import re
+import subprocess
+import sys
 
 import pytest
 from packaging.markers import Marker
@@ -20,6 +25,9 @@ SELECTIONS = {
     Layer.TORCH: "torch",
     Layer.TRANSFORMERS: "transformers",
 }
+
+
+ONLY_FOR_MCP = {"mcp", "httpx-sse", "jsonschema", "pydantic-settings", "sse-starlette"}
 
 
 def read_pins(lock: str) -> dict[str, str]:
@@ -52,6 +60,8 @@ def test_each_package_of_an_image_has_its_requirements(image: str) -> None:
     assert len(waiting) > 0.9 * len(packages)
     for name, extra in waiting:
         for needed in stock_images.requirements(name, extra):
+            if (name, needed.name) == ("flwr", "mcp"):
+                continue
             assert needed.name in packages, f"{name} requires {needed}"
             assert needed.specifier.contains(packages[needed.name], prereleases=True), (name, needed)
             waiting += {(needed.name, wanted) for wanted in needed.extras} - set(waiting)
@@ -70,3 +80,25 @@ def test_the_libraries_of_the_tracker_and_the_divider_constrain_no_app() -> None
     for owner, needed in stock_images.ranges():
         assert "mlflow" not in owner
         assert needed.name not in ("mlflow-skinny", "pyarrow", "cloudpickle", "databricks-sdk")
+
+
+def test_mcp_constrains_no_app() -> None:
+    assert "mcp" in {needed.name for needed in stock_images.requirements("flwr")}
+    assert not ONLY_FOR_MCP & {needed.name for _, needed in stock_images.ranges()}
+
+
+@pytest.mark.parametrize("image", TARGETS)
+def test_no_image_has_mcp(image: str) -> None:
+    assert not ONLY_FOR_MCP & list_packages(image).keys()
+
+
+@pytest.mark.slow
+def test_flower_loads_the_modules_for_apps_without_importing_mcp() -> None:
+    program = """
+import flwr.client.mod, flwr.clientapp.mod, flwr.server.workflow, flwr.serverapp.strategy, flwr.cli.app
+import sys
+print(*sys.modules)
+"""
+    loaded = subprocess.check_output([sys.executable, "-c", program], text=True).split()
+    assert "flwr.cli.app" in loaded
+    assert not {name.replace("-", "_") for name in ONLY_FOR_MCP} & set(loaded)
