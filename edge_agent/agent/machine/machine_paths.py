@@ -61,7 +61,7 @@ class MachinePaths:
 
     @property
     def stored_rules(self) -> pathlib.Path:
-        """The digests of the rules that may omit knownMembers, because they were here before the upgrade."""
+        """The digests of the rules that may omit knownMembers. Only an agent of 0.13.0 wrote this file."""
         return self.state / "stored-rules.txt"
 
     @property

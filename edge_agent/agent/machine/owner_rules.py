@@ -19,7 +19,7 @@ from edge_agent.agent.machine import data_checks, machine_paths
 from edge_agent.agent.owner import owner_files
 from federation.api import dataset, errors, manifests, meta, policy
 from federation.api.schemas import validation
-from federation.system import durable, strict_paths
+from federation.system import strict_paths
 from federation.telemetry import logs
 
 _log = logs.get_logger(__name__)
@@ -105,8 +105,8 @@ def _check_known_members(at: machine_paths.MachinePaths, resources: Iterable[Res
         return
     try:
         stored_digests = at.stored_rules.read_text("ascii", errors="replace").split()
-    except FileNotFoundError:  # the agent has not read any rule since its upgrade
-        return
+    except FileNotFoundError:  # this edge has never run 0.13.0, so no rule is exempt
+        stored_digests = []
     except OSError as error:
         raise Unusable(f"{at.stored_rules} cannot be read: {error.strerror}") from error
     for digest, title in incomplete.items():
@@ -115,16 +115,6 @@ def _check_known_members(at: machine_paths.MachinePaths, resources: Iterable[Res
                 f"in {at.resources}: {title}: privacy.secureAggregation.knownMembers "
                 f"{policy.MISSING_KNOWN_MEMBERS}"
             )
-
-
-def _record_stored_rules(at: machine_paths.MachinePaths, resources: Iterable[Resource]) -> None:
-    """Record once which rules omit knownMembers, because an agent of 0.12.0 has accepted these."""
-    try:
-        if not strict_paths.exists(at.stored_rules):
-            digests = "".join(f"{digest}\n" for digest in _list_incomplete_rules(resources))
-            durable.replace(at.stored_rules, digests.encode(), mode=0o600)
-    except OSError as error:  # an agent must start on a full disk too
-        _log.warning("stored rules not recorded", error=str(error))
 
 
 def _empty_manifests(directory: pathlib.Path) -> list[pathlib.Path]:
@@ -168,9 +158,7 @@ class Rules(owner_files.Directory):
 
     def _load(self, signature: owner_files.Signature) -> None:
         try:
-            resources = load(self._at)
-            _record_stored_rules(self._at, resources)
-            loaded = owner_files.resources_of(resources)
+            loaded = owner_files.resources_of(load(self._at))
             self._resources = dataclasses.replace(loaded, offers=data_checks.without_exposing(loaded.offers))
             self.problem = ""
         except Unusable as error:

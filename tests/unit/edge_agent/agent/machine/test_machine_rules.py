@@ -161,15 +161,27 @@ def test_the_agents_status_stores_its_capabilities_as_earlier_versions_did() -> 
     assert '"abilities":{' in status.model_dump_json()
 
 
-def test_only_a_rule_from_before_the_upgrade_may_omit_known_members(at: machine_paths.MachinePaths) -> None:
-    def find_problem(rule: dict) -> str:
-        federations.write_yaml(at.resources / "rules.yaml", federations.policy([rule]))
-        rules = owner_rules.Rules(at)
-        rules.read()
-        return rules.problem
+INCOMPLETE_RULE = {"name": "masked", "privacy": {"secureAggregation": {}}}
 
-    stored = {"name": "masked", "privacy": {"secureAggregation": {}}}
-    assert not find_problem(stored) and not find_problem(stored)
-    assert "knownMembers is missing" in find_problem(stored | {"datasets": ["heart"]})
-    assert "knownMembers is missing" in find_problem(stored | {"name": "new"})
-    assert not find_problem({"name": "new", "privacy": {"secureAggregation": {"knownMembers": 4}}})
+
+def find_problem(at: machine_paths.MachinePaths, rule: dict) -> str:
+    federations.write_yaml(at.resources / "rules.yaml", federations.policy([rule]))
+    rules = owner_rules.Rules(at)
+    rules.read()
+    return rules.problem
+
+
+def test_a_new_edge_refuses_a_rule_without_known_members(at: machine_paths.MachinePaths) -> None:
+    assert "knownMembers is missing" in find_problem(at, INCOMPLETE_RULE)
+    assert not find_problem(at, {"name": "masked", "privacy": {"secureAggregation": {"knownMembers": 4}}})
+    assert "knownMembers is missing" in find_problem(at, INCOMPLETE_RULE)
+
+
+def test_only_a_rule_that_0_13_recorded_may_omit_known_members(at: machine_paths.MachinePaths) -> None:
+    written_by_0_13 = "d08d09154db6026a5f3d1e23de4e8876f4ac70428d1a3fba6ce7e0e5ef525267\n"
+    (at.state / "stored-rules.txt").write_text(written_by_0_13)
+
+    assert not find_problem(at, INCOMPLETE_RULE)
+    assert "knownMembers is missing" in find_problem(at, INCOMPLETE_RULE | {"datasets": ["heart"]})
+    assert "knownMembers is missing" in find_problem(at, INCOMPLETE_RULE | {"name": "new"})
+    assert (at.state / "stored-rules.txt").read_text() == written_by_0_13
