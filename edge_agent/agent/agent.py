@@ -198,8 +198,7 @@ class Agent:
 
     async def _poll(self) -> None:
         await self._runner.send_logs()
-        self._backend.show_empty_datasets(self._runner.list_empty_datasets())
-        await self._owner_view.update(self._settings.now())
+        await self._owner_view.update(self._settings.now(), self._runner.list_empty_datasets())
         for assignment in self._retention.collect_expired(self._settings.now()):
             self._enqueue(events.StateExpired(assignment))
 

@@ -10,17 +10,16 @@ import abc
 import dataclasses
 import functools
 import platform
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from edge_agent.agent.clients import app_downloads, app_environments, client_workloads, setups
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
-from edge_agent.agent.owner import owner_files, owner_report
+from edge_agent.agent.owner import owner_files, owner_report, owner_usage
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
-from federation.api import dataset
-from federation.api.owner_rules import app_packages, approvals, dataset_privacy
+from federation.api.owner_rules import app_packages, approvals
 from federation.apps import contents
 from federation.runtime import interface
 from federation.wire.messages import assignments
@@ -158,26 +157,8 @@ class Backend(abc.ABC):
     ) -> interface.Workload:
         """Return the client beside one part of the data. Raises: interface.RuntimeFailure, OSError."""
 
-    def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
-        """Show the owner the budgets of private datasets, by spec.name."""
-
-    def show_clients(self, uses: Mapping[str, tuple[dataset.ClientUse, ...]]) -> None:
-        """Show the owner the clients that are to stop when idle, by the dataset's spec.name."""
-
-    def show_empty_datasets(self, names: frozenset[str]) -> None:
-        """Show the owner the datasets whose folder a client has found missing or empty, by spec.name."""
-
-    async def show_use(
-        self,
-        in_use: Mapping[str, Sequence[str]],
-        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
-        reloaded: Mapping[str, str],
-    ) -> None:
-        """Show the owner which trainings (NAMESPACE/NAME) use each dataset now.
-
-        waiting: trainings that wait for the owner's approval, by EdgePolicy.
-        reloaded: by dataset, the owner's reload that all of its clients have followed.
-        """
+    async def show_usage(self, usage: owner_usage.Usage) -> None:
+        """Show the owner what waits and what runs, in statuses or in a report."""
 
     def follow_log(self, name: str) -> None:
         """Start to collect new lines of this client's log.

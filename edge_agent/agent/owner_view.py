@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from edge_agent.agent import backends, client_supervisor, lifecycle
 from edge_agent.agent import decider as deciders
 from edge_agent.agent.datasets import offers
+from edge_agent.agent.owner import owner_usage
 from edge_agent.policy import decision, reviews, rules
 from federation.api import meta
 from federation.api.dataset import MOST_LISTED_TRAININGS, ClientUse
@@ -38,6 +39,7 @@ class OwnerView:
         self._supervisor = supervisor
         self._reloaded: dict[str, str] = {}
         """By dataset: the owner's latest reload, once no client has the earlier data open."""
+        self._clients: dict[str, tuple[ClientUse, ...]] = {}
         self._client_messages: list[tuple[str, str]] = []
         self._clients_shown_at = 0.0
 
@@ -50,28 +52,34 @@ class OwnerView:
             if offer.reload and offer.name not in stopping
         }
 
-    async def update(self, now: dt.datetime) -> None:
+    async def update(self, now: dt.datetime, empty_datasets: frozenset[str]) -> None:
         declared = self._decider.declared
-        in_use: dict[str, list[str]] = {}
+        in_use: dict[str, set[str]] = {}
         for assignment in self._lifecycle.list_using_data(with_idle=True):
-            in_use.setdefault(assignment.dataset, []).append(assignment.training)
+            in_use.setdefault(assignment.dataset, set()).add(assignment.training)
         waiting = self._list_approval_requests(now)
         if (reviewed_apps := self._backend.reviewed_apps) is not None:
             digests = (request.terms.app_digest for requests in waiting.values() for request in requests)
             reviewed_apps.want(list(filter(None, digests)), rules.list_approved_apps(declared.policies))
-        self._backend.show_budgets(
-            {
-                offer.name: self._decider.admission.status(
-                    offer.protection, self._lifecycle.assignments(), self._supervisor.sentence(offer.name)
-                )
-                for offer in declared.offers
-                if offer.protection is not None
-            }
+        budgets = {
+            offer.name: self._decider.admission.status(
+                offer.protection, self._lifecycle.assignments(), self._supervisor.sentence(offer.name)
+            )
+            for offer in declared.offers
+            if offer.protection is not None
+        }
+        self._refresh_clients(asyncio.get_running_loop().time())
+        usage = owner_usage.Usage(
+            waiting=waiting,
+            trainings={dataset: sorted(trainings) for dataset, trainings in in_use.items()},
+            clients=self._clients,
+            budgets=budgets,
+            reloaded=self._reloaded,
+            empty_datasets=empty_datasets,
         )
-        self._show_clients(asyncio.get_running_loop().time())
-        await self._backend.show_use(in_use, waiting, self._reloaded)
+        await self._backend.show_usage(usage)
 
-    def _show_clients(self, now: float) -> None:
+    def _refresh_clients(self, now: float) -> None:
         clients = self._lifecycle.list_idling(now)[:MOST_LISTED_TRAININGS]
         messages = [(assignment.uid, message) for assignment, message, _ in clients]
         if messages == self._client_messages and now < self._clients_shown_at + REFRESH_SECONDS:
@@ -86,7 +94,7 @@ class OwnerView:
                 used_seconds=round(times.used_seconds),
             )
             uses[assignment.dataset] = (*uses.get(assignment.dataset, ()), use)
-        self._backend.show_clients(uses)
+        self._clients = uses
 
     def _list_approval_requests(self, now: dt.datetime) -> dict[str, list[approvals.ApprovalRequest]]:
         """Return what waits for the owner, by the name of the policy that asks."""

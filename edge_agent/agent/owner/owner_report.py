@@ -7,15 +7,14 @@ from __future__ import annotations
 
 import asyncio
 import pathlib
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Any
 
 import pydantic
 
 from edge_agent.agent.clients import app_downloads
-from edge_agent.agent.owner import owner_files, owner_webhook
-from federation.api.dataset import ClientUse
-from federation.api.owner_rules import approvals, dataset_privacy
+from edge_agent.agent.owner import owner_files, owner_usage, owner_webhook
+from federation.api.dataset import EdgeDatasetStatus
 from federation.system import durable, tasks
 from federation.telemetry import logs
 
@@ -42,8 +41,6 @@ class Writer:
     """Replaces the report after each change, and stores the apps that wait."""
 
     def __init__(self, file: pathlib.Path, places: Report) -> None:
-        self.budgets: Mapping[str, dataset_privacy.PrivacyStatus] = {}
-        self.clients: Mapping[str, tuple[ClientUse, ...]] = {}
         self.facts = owner_webhook.Facts({}, (), {})
         """What the last report says, for the owner's webhook."""
         self._file = file
@@ -52,34 +49,19 @@ class Writer:
         self._waiting: tuple[str, ...] = ()
         self._changed = asyncio.Event()
 
-    async def write(
-        self,
-        declared: owner_files.Resources,
-        in_use: Mapping[str, Sequence[str]],
-        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
-        reloaded: Mapping[str, str],
-    ) -> None:
-        state = (declared, in_use, waiting, reloaded, self.budgets, self.clients)
-        if state == self._written:
+    async def write(self, declared: owner_files.Resources, usage: owner_usage.Usage) -> None:
+        if (declared, usage) == self._written:
             return
-        self._written = state
-        self.facts = owner_webhook.Facts(waiting, declared.datasets, self.budgets)
-        policies = [
-            policy.manifest()
-            | {"status": {"requests": [request.manifest() for request in waiting.get(policy.name, ())]}}
-            for policy in declared.policies
-        ]
+        self._written = declared, usage
+        self.facts = owner_webhook.Facts(usage.waiting, declared.datasets, usage.budgets)
+        policies = []
+        for policy in declared.policies:
+            requests = [request.manifest() for request in usage.waiting.get(policy.name, ())]
+            policies.append(policy.manifest() | {"status": {"requests": requests}})
         datasets = []
         for dataset in declared.datasets:
-            budget = self.budgets.get(dataset.spec.name)
-            status: dict[str, Any] = {
-                "trainings": sorted(set(in_use.get(dataset.spec.name, ()))),
-                "privacy": budget and budget.manifest(),
-            }
-            if uses := self.clients.get(dataset.spec.name):
-                status["clients"] = [use.manifest() for use in uses]
-            if dataset.spec.name in reloaded:
-                status["reloaded"] = reloaded[dataset.spec.name]
+            status = usage.add_to(EdgeDatasetStatus(), dataset).manifest()
+            status["trainings"] = usage.trainings.get(dataset.spec.name, [])
             spec = dataset.spec.manifest()
             public_fields = {name: spec[name] for name in ("name", "declare", "privacy") if name in spec}
             datasets.append({"metadata": {"name": dataset.name}, "spec": public_fields, "status": status})

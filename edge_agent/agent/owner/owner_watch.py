@@ -11,16 +11,14 @@ import base64
 import dataclasses
 import datetime as dt
 import pathlib
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 
 from edge_agent.agent.datasets import bucket_claims, offers, volume_states
-from edge_agent.agent.owner import owner_events, owner_files, owner_objects
+from edge_agent.agent.owner import owner_events, owner_files, owner_objects, owner_usage
 from edge_agent.gate import gate_key
 from edge_agent.policy import sources
 from federation.api import dataset as datasets
 from federation.api import policy as policies
-from federation.api.dataset import ClientUse
-from federation.api.owner_rules import approvals, dataset_privacy
 from federation.audit import files as audit_files
 from federation.kube import client, errors, object_watch
 from federation.runtime import jobs, pods
@@ -62,12 +60,7 @@ class Owner:
         self._owned = owner_objects.Owned()
         self._volume_states: dict[str, volume_states.Volume] = {}
         self._declared = owner_files.Resources()
-        self._in_use: dict[str, tuple[str, ...]] = {}
-        self._waiting: dict[str, tuple[approvals.ApprovalRequest, ...]] = {}
-        self._budgets: Mapping[str, dataset_privacy.PrivacyStatus] = {}
-        self._reloaded: Mapping[str, str] = {}
-        self._empty_datasets: frozenset[str] = frozenset()
-        self._clients: Mapping[str, tuple[ClientUse, ...]] = {}
+        self._usage = owner_usage.Usage()
         self._connection_error: str | None = None
         self._audit: policies.AuditStatus | None = None
         self._gate_key: str | None = None
@@ -83,42 +76,19 @@ class Owner:
         await self._ready.wait()
         return self._declared
 
-    def use(
-        self, in_use: Mapping[str, Sequence[str]], waiting: Mapping[str, Sequence[approvals.ApprovalRequest]]
-    ) -> None:
-        """Record which trainings use each dataset (by spec.name), and which wait for each policy."""
-        now = (
-            {name: tuple(sorted(set(trainings))) for name, trainings in in_use.items()},
-            {name: tuple({ask.model_dump_json(): ask for ask in waiting[name]}.values()) for name in waiting},
-        )
-        if now != (self._in_use, self._waiting):
-            self._in_use, self._waiting = now
-            self._statuses_stale.set()
-
-    def set_reloaded(self, reloaded: Mapping[str, str]) -> None:
-        """Record, by spec.name, which reload all clients of a dataset have followed."""
-        if reloaded != self._reloaded:
-            self._reloaded = reloaded
-            self._statuses_stale.set()
-
-    def set_clients(self, uses: Mapping[str, tuple[ClientUse, ...]]) -> None:
-        if uses != self._clients:
-            self._clients = uses
-            self._statuses_stale.set()
-
-    def set_empty_datasets(self, names: frozenset[str]) -> None:
-        """Only their statuses change. They stay offered, because only the next client can see new files."""
-        if names != self._empty_datasets:
-            self._empty_datasets = names
+    def set_usage(self, usage: owner_usage.Usage) -> None:
+        """Write what waits and runs into the statuses, soon. Equal requests are listed once."""
+        waiting = {
+            policy: tuple({request.model_dump_json(): request for request in requests}.values())
+            for policy, requests in usage.waiting.items()
+        }
+        usage = dataclasses.replace(usage, waiting=waiting)
+        if usage != self._usage:
+            self._usage = usage
             self._statuses_stale.set()
 
     def read_state(self) -> owner_events.OwnerState:
-        return owner_events.OwnerState(self._owned, self._waiting, self._budgets)
-
-    def set_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
-        if statuses != self._budgets:
-            self._budgets = statuses
-            self._statuses_stale.set()
+        return owner_events.OwnerState(self._owned, self._usage.waiting, self._usage.budgets)
 
     def set_connection_error(self, connection_error: str) -> None:
         """Take note of why the hub cannot see what is offered; empty: it can."""
@@ -278,27 +248,17 @@ class Owner:
             now, all_written = self._now(), True
             for dataset in self._owned.datasets:
                 volume_state = self._volume_states.get(dataset.name, volume_states.Volume())
-                if volume_state.exists and dataset.spec.name in self._empty_datasets:
+                if volume_state.exists and dataset.spec.name in self._usage.empty_datasets:
                     volume_state = volume_states.EMPTY_FOLDER
-                used_by = self._in_use.get(dataset.spec.name, ())
+                used_by = self._usage.trainings.get(dataset.spec.name, ())
                 status = owner_objects.dataset_status(
                     dataset, self._owned, volume_state, used_by, now, connection_error=self._connection_error
                 )
-                status = status.model_copy(
-                    update={
-                        "reloaded": self._reloaded.get(dataset.spec.name),
-                        "clients": self._clients.get(dataset.spec.name),
-                    }
-                )
-                if dataset.spec.privacy is not None:
-                    published_privacy = dataset.status.privacy if dataset.status else None
-                    status = status.model_copy(
-                        update={"privacy": self._budgets.get(dataset.spec.name, published_privacy)}
-                    )
+                status = self._usage.add_to(status, dataset)
                 all_written = await self._write(dataset, status) and all_written
             for policy in self._owned.policies:
                 if f"EdgePolicy {policy.name}" not in self._owned.unreadable:
-                    waiting = self._waiting.get(policy.name, ())
+                    waiting = self._usage.waiting.get(policy.name, ())
                     lacks_kueue = await self._lacks_kueue_for(policy)
                     policy_status = owner_objects.policy_status(policy, now, waiting, lacks_kueue=lacks_kueue)
                     all_written = await self._write(policy, policy_status) and all_written

@@ -10,19 +10,17 @@ import asyncio
 import os
 import pathlib
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable
 
 from edge_agent.agent import backends
 from edge_agent.agent.clients import app_downloads, client_workloads, state_directories
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.owner import owner_files, owner_report
+from edge_agent.agent.owner import owner_files, owner_report, owner_usage
 from edge_agent.agent.sample_and_aggregate import copy_workloads
 from edge_agent.client import config as client_config
 from edge_agent.gate import local_certificates
 from edge_agent.parts import division_files
 from edge_agent.policy import decision
-from federation.api.dataset import ClientUse
-from federation.api.owner_rules import approvals, dataset_privacy
 from federation.runtime import interface, processes
 from federation.wire.messages import assignments
 
@@ -118,22 +116,9 @@ class ProcessBackend(backends.Backend):
             pass_files=self.gate.issue_pass(assignment, copy).files,
         )
 
-    def show_budgets(self, statuses: Mapping[str, dataset_privacy.PrivacyStatus]) -> None:
+    async def show_usage(self, usage: owner_usage.Usage) -> None:
         if self._report is not None:
-            self._report.budgets = statuses
-
-    def show_clients(self, uses: Mapping[str, tuple[ClientUse, ...]]) -> None:
-        if self._report is not None:
-            self._report.clients = uses
-
-    async def show_use(
-        self,
-        in_use: Mapping[str, Sequence[str]],
-        waiting: Mapping[str, Sequence[approvals.ApprovalRequest]],
-        reloaded: Mapping[str, str],
-    ) -> None:
-        if self._report is not None:
-            await self._report.write(await self.declared(), in_use, waiting, reloaded)
+            await self._report.write(await self.declared(), usage)
 
     def follow_log(self, name: str) -> None:
         """Follow the log from its current end."""

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from edge_agent.agent.owner import owner_files, owner_report
+from edge_agent.agent.owner import owner_files, owner_report, owner_usage
 from edge_agent.audit import writer
 from edge_agent.policy import combining, decision, reviews
 from federation.api import policy
@@ -42,7 +42,8 @@ async def waiting_edge(place: Path) -> simulated_edges.Simulated:
         REQUEST, "asks", [POLICY], dt.datetime.now(dt.UTC), protection=None
     )
     report = owner_report.Writer(edge_reports.file(place / "run", "zurich"), places)
-    await report.write(owner_files.Resources(policies=(POLICY,)), {}, {"mine": [asked]}, {})
+    usage = owner_usage.Usage(waiting={"mine": [asked]})
+    await report.write(owner_files.Resources(policies=(POLICY,)), usage)
     return simulated_edges.Simulated(Session(), place / "run", "zurich")
 
 

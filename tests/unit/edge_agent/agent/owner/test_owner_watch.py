@@ -8,8 +8,8 @@ from typing import Any, cast
 
 import pytest
 
-from edge_agent.agent.owner import owner_watch
-from federation.api.owner_rules import approvals
+from edge_agent.agent.owner import owner_usage, owner_watch
+from federation.api.owner_rules import approvals, dataset_privacy
 from federation.kube import errors, stores
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.looptime]
@@ -85,11 +85,11 @@ async def test_a_status_that_could_not_be_written_is_written_later() -> None:
     )
     work = asyncio.create_task(owner.run())
     await owner.declared()
-    owner.use({"heart": ["cardiology/hospitals"]}, {})
+    owner.set_usage(owner_usage.Usage(trainings={"heart": ["cardiology/hospitals"]}))
     await asyncio.sleep(60)
     assert api.in_use() == "True"
     api.is_away = True
-    owner.use({}, {})
+    owner.set_usage(owner_usage.Usage())
     await asyncio.sleep(60)
     api.is_away = False
     await asyncio.sleep(60)
@@ -121,5 +121,31 @@ async def test_a_request_that_names_the_installed_packages_waits_once() -> None:
     request = approvals.ApprovalRequest(
         terms=terms, rule="ask", installed=approvals.Installed(image="client")
     )
-    owner.use({}, {"paper": [request, request.model_copy()]})
+    owner.set_usage(owner_usage.Usage(waiting={"paper": [request, request.model_copy()]}))
     assert owner.read_state().waiting == {"paper": (request,)}
+
+
+async def test_a_restarted_agent_keeps_the_published_budget_until_it_knows_a_newer_one() -> None:
+    api = Api()
+    api.dataset["spec"]["privacy"] = {"recordKey": "person"}
+    api.dataset["status"] = {"privacy": {"spentEpsilon": "1", "leftEpsilon": "3"}}
+    owner = owner_watch.Owner(
+        cast(Any, api),
+        "hanse",
+        buckets=cast(Any, Buckets()),
+        now=lambda: dt.datetime(2026, 6, 1, tzinfo=dt.UTC),
+    )
+    work = asyncio.create_task(owner.run())
+    owner.set_usage(owner_usage.Usage(reloaded={"heart": "monday", "lungs": "friday"}))
+    await asyncio.sleep(60)
+    assert api.dataset["status"]["reloaded"] == "monday"
+    assert api.dataset["status"]["privacy"]["leftEpsilon"] == "3"
+
+    budget = dataset_privacy.PrivacyStatus.model_validate({"spentEpsilon": "2", "leftEpsilon": "2"})
+    owner.set_usage(owner_usage.Usage(budgets={"heart": budget}, empty_datasets=frozenset({"heart"})))
+    await asyncio.sleep(60)
+    assert api.dataset["status"]["privacy"]["leftEpsilon"] == "2"
+    available = api.dataset["status"]["conditions"][0]
+    assert (available["type"], available["status"]) == ("Available", "False")
+    work.cancel()
+    await asyncio.gather(work, return_exceptions=True)
