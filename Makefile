@@ -110,6 +110,8 @@ test-newest-flower:  ## try the newest Flower, also beyond the cap in pyproject.
 	.venv-flower/bin/uv pip install --python .venv-flower/bin/python --upgrade-package flwr flwr
 	.venv-flower/bin/python -m pytest -m "not torch and not full" $(ARGS) tests/unit/test_flower_surface.py tests/unit/federation/flower
 	.venv-flower/bin/hanse simulate simulations/hospitals
+	@$(ENVIRONMENT) .venv base
+	$(BIN)/python -m tools.newest_flower "$$(.venv-flower/bin/python -c 'import flwr; print(flwr.__version__)')"
 
 lint: $(if $(CHECKS),lanes,lint-alone)  ## check style, types, import rules and generated files
 

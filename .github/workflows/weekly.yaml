@@ -15,7 +15,6 @@ jobs:
       fail-fast: false
       matrix:
         target:
-          - test-newest-flower
           - chaos
           - sequences
           - mutants

@@ -92,7 +92,7 @@ def test_both_workflows_take_their_parts_from_one_list(target: str, workflow: st
     assert 'python3 -m tools.release_check.parts "$TARGET"' in (directory / "parts.yaml").read_text()
     without_packages = [sys.executable, "-S", "-m", "tools.release_check.parts", target]
     names = json.loads(subprocess.check_output(without_packages, cwd=promises.ROOT))
-    assert {"ci", "labs-1", "kind-2"} <= set(names)
+    assert {"ci", "labs-1", "kind-2", "newest-flower"} <= set(names)
     assert ("weekly" in names) == (target == "test-all")
 
 

@@ -97,8 +97,8 @@ def provide_dist(registry: str) -> None:
 
 def run_part(name: str, target: str, registry: str) -> bool:
     group = parts.find_group(name)
-    if group == parts.CI:
-        return running.run(promises.ROOT, name, ("env", "-u", DIST_VARIABLE, "bash", ".ci/run"))
+    if group in parts.COMMANDS:
+        return running.run(promises.ROOT, name, ("env", "-u", DIST_VARIABLE, *parts.COMMANDS[group]))
     tests = parts.select_tests(name, collect_cases(with_torch=group in parts.WITH_TORCH))
     if not tests:
         sys.exit(f"{name} has no tests; give its group fewer parts.")

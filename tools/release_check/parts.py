@@ -15,7 +15,7 @@ from tools import run_tests
 if TYPE_CHECKING:
     from tools import promises
 
-CI, WEEKLY = "ci", "weekly"
+CI, WEEKLY, NEWEST_FLOWER = "ci", "weekly", "newest-flower"
 MOST_MINUTES = 45
 """For one part on two cores with a warm cache. If a part takes longer, give its group more parts."""
 GROUPS = {
@@ -30,13 +30,16 @@ GROUPS = {
     "torchvision": 1,
     "clinic-lora": 1,
     "kind": 2,
+    NEWEST_FLOWER: 1,
     CI: 1,
     WEEKLY: 1,
 }
 """Into how many parts each group of tests is divided."""
 WITHOUT_LABS = ("local", "processes", "modes", "torch")
 WITH_TORCH = ("torch", "torch-images", "torchvision", "clinic-lora")
-WITHOUT_DIST = ("modes", CI)
+COMMANDS = {CI: ("bash", ".ci/run"), NEWEST_FLOWER: ("make", "test-newest-flower")}
+"""These groups run a command instead of a list of tests."""
+WITHOUT_DIST = ("modes", *COMMANDS)
 """These groups use no file of `make dist`."""
 OWN_LABS = {
     "torchvision": f"{run_tests.FEDERATION}/test_real_apps.py::test_pinned_torch_with_torchvision",
