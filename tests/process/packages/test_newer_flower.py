@@ -1,6 +1,9 @@
 """An app that needs a newer Flower gets it from its lock, in every process that runs the app."""
 
 import json
+import os
+import subprocess
+import sys
 
 import pytest
 
@@ -63,11 +66,13 @@ def test_the_advised_lock_lets_the_app_train_and_resume(tmp_path, start) -> None
     assert totals == [15, 30]  # each round adds 1 to 15 values
 
 
-def simulate_on(tmp_path, *edits, options=()) -> running.Run:
+def simulate_on(tmp_path, *edits, options=(), server_app=federations.SERVER_APP) -> running.Run:
     """Run on an installed Flower with these edits, as in a user's own image."""
     variables = other_flowers.install(tmp_path / "site", *edits) | {forkserver.VARIABLE: "none"}
     variables["PYTHONPATH"] += f":{running.ROOT}"
-    scenario = federations.SimulationFiles(federations.honest(3)).write(tmp_path / "study")
+    scenario = federations.SimulationFiles(federations.honest(3), server_app=server_app).write(
+        tmp_path / "study"
+    )
     return running.simulate(tmp_path, scenario, *options, environment=variables)
 
 
@@ -100,3 +105,27 @@ def test_both_new_forms_of_pull_messages_survive_a_restart(tmp_path) -> None:
     assert run.report["state"] == "Completed", run.diagnostics()
     plan.assert_reached()
     assert "the result is 4.0 []" in (tmp_path / "run/logs/aggregator.log").read_text()
+
+
+@pytest.mark.full
+def test_the_release_check_trains_an_app_that_locks_the_newest_flower(tmp_path) -> None:
+    command = [sys.executable, "-m", "tools.newest_flower", other_flowers.VERSION]
+    with package_index.running() as index:
+        other_flowers.publish(index)
+        variables = os.environ | index.variables(tmp_path / "cache")
+        printed = subprocess.check_output(command, cwd=running.ROOT, env=variables, text=True)
+    assert "An app that locks Flower 1.99.0 gives the same model" in printed
+
+
+def test_a_missing_name_of_the_older_api_refuses_only_the_apps_of_that_api(tmp_path) -> None:
+    edits = other_flowers.rename("start_grid", "run_grid")
+    assert simulate_on(tmp_path / "today", *edits).report["state"] == "Completed"
+    older = "from flwr.serverapp import ServerApp\napp = ServerApp(server_fn=lambda context: None)"
+    refused = simulate_on(tmp_path / "older", *edits, server_app=older)
+    assert "older API cannot run on Flower 1.99.0" in refused.stdout + refused.stderr, refused.diagnostics()
+
+
+def test_a_loop_that_polls_is_refused_before_its_first_round(tmp_path) -> None:
+    run = simulate_on(tmp_path, *other_flowers.RENAMED_HELPER)
+    assert run.report["state"] == "Failed", run.diagnostics()
+    assert "An app that calls Strategy.start cannot run on Flower 1.99.0" in run.report["message"]

@@ -15,12 +15,19 @@ from typing import Any
 
 import numpy as np
 import pytest
+from flwr.app import ArrayRecord, Message, RecordDict
+from flwr.clientapp.mod import LocalDpMod
+from flwr.compat.common import dp
+from flwr.supercore import differential_privacy
 
 from edge_agent.client import config, loading
-from federation.apps import bundle
-from federation.flower import randomness, secret_seeds, seed_probes
+from federation.apps import bundle, tracebacks
+from federation.flower import host, randomness, secret_seeds, seed_probes
 from hanse.apps.checks import script_checks
+from tests.fakes import watched_strategies
 from tests.process import federations
+
+process = watched_strategies.process
 
 
 @pytest.fixture(autouse=True)
@@ -241,3 +248,47 @@ def test_an_app_with_opacus_is_told_that_real_runs_differ(
     (tmp_path / "task.py").write_text(source)
     assert ("runs on them differ" in str(script_checks.notes(tmp_path, promises_privacy=False))) == is_warned
     assert not script_checks.notes(tmp_path, promises_privacy=True)
+
+
+def add_noise_with_a_mod() -> np.ndarray:
+    def train(message: Message, _: object) -> Message:
+        return Message(RecordDict({"arrays": ArrayRecord([np.zeros(2000)])}), reply_to=message)
+
+    message = Message(RecordDict({"arrays": ArrayRecord([np.zeros(2000)])}), 5, "train")
+    mod = LocalDpMod(1.0, 1 / np.sqrt(2 * np.log(12.5)), 1.0, 0.1)  # a standard deviation of 1
+    return mod(message, host.make_context(1, 5, {}, {}), train).content["arrays"]["0"].numpy()
+
+
+def add_noise_with_the_older_api() -> np.ndarray:
+    return dp.add_gaussian_noise([np.zeros(2000)], 1.0)[0]
+
+
+@pytest.mark.promise("On a real edge, Flower's noise does not follow the app's seed")
+@pytest.mark.usefixtures("process")
+@pytest.mark.parametrize("add_noise", [add_noise_with_a_mod, add_noise_with_the_older_api])
+@pytest.mark.parametrize("is_simulated", [False, True])
+def test_flowers_noise_is_fresh_on_a_real_edge_and_leaves_the_apps_numbers(
+    tmp_path: pathlib.Path, add_noise: Callable, is_simulated: bool
+) -> None:
+    public, noises = np.random.RandomState(42).normal(size=2002), []
+    (tmp_path / "app").mkdir()
+    with start(tmp_path, promises_privacy=False, is_simulated=is_simulated, app_directory=tmp_path / "app"):
+        for _ in range(2):
+            assert draw_with_numpy(42) == public[0]
+            noises.append(add_noise())
+            assert np.random.normal(size=3)[0] == public[2001 if is_simulated else 1]
+    assert np.allclose(noises[0], public[1:2001]) == np.allclose(*noises) == is_simulated
+    assert noises[0].std() == pytest.approx(1, abs=0.15)
+
+
+@pytest.mark.usefixtures("process")
+def test_a_refused_array_leaves_the_apps_generator_and_shows_the_fix(tmp_path: pathlib.Path) -> None:
+    (tmp_path / "app").mkdir()
+    with start(tmp_path, promises_privacy=False, app_directory=tmp_path / "app"):
+        np.random.seed(42)
+        with pytest.raises(ValueError, match="int64") as raised:
+            differential_privacy.add_gaussian_noise_inplace([np.zeros(1, np.int64)], 1.0)
+        assert np.random.normal() == np.random.RandomState(42).normal()
+    leaves = tracebacks.AppCode(substitute="withheld").describe(raised.value)
+    assert "int64" not in leaves
+    assert "num_batches_tracked" in host.advise_upgrade(None, ValueError(leaves))

@@ -131,3 +131,25 @@ def test_an_app_that_requires_a_newer_flower_is_told_to_lock_it(dependency: str,
     error = "No module named 'flwr.novelty'"
     advice = flower_versions.advise_upgrade("", "1.42.1", "ModuleNotFoundError", error, [dependency])
     assert advice.startswith("run `hanse app lock`") == is_advised
+
+
+@pytest.mark.parametrize(
+    ("code", "number"),
+    [
+        ("from flwr.common import GRPC_MAX_MESSAGE_LENGTH", 2_147_483_647),
+        ("import flwr; flwr.common.GRPC_MAX_MESSAGE_LENGTH", 2_147_483_647),
+        ("from flwr.common.constant import ErrorCode; ErrorCode.MESSAGE_UNAVAILABLE", 3),
+        ("from flwr.common.constant import ErrorCode; ErrorCode.REPLY_MESSAGE_UNAVAILABLE", 4),
+        ("from flwr.common.constant import ErrorCode; ErrorCode.CLIENT_APP_CRASHED", 8),
+    ],
+)
+def test_a_constant_that_flower_has_removed_gets_its_value(code: str, number: int) -> None:
+    with pytest.raises((ImportError, AttributeError)) as raised:
+        exec(code, {})
+    advice = flower_versions.advise_upgrade("", "1.47.0", raised.typename, str(raised.value))
+    assert f"with the number {number}," in advice
+
+
+@pytest.mark.parametrize(("version", "is_refused"), [("1.42.0", True), ("1.45.2", True), ("1.46.0", False)])
+def test_adaptive_clipping_needs_the_flower_that_has_repaired_it(version: str, is_refused: bool) -> None:
+    assert bool(flower_versions.refuse_adaptive_clipping(version)) == is_refused

@@ -194,19 +194,6 @@ def test_flowers_loop_is_known() -> None:
     assert not kept_rounds.is_flowers(Halving.configure_train)
 
 
-def start_with_should_stop(self, grid, initial_arrays, num_rounds, evaluate_fn=None, should_stop=None):
-    """A loop that calls `should_stop` after each round, as Flower 1.43 documents it."""
-    result, arrays = strategies.Result(), initial_arrays
-    for number in range(1, num_rounds + 1):
-        messages = self.configure_train(number, arrays, ConfigRecord(), grid)
-        aggregate, _ = self.aggregate_train(number, grid.send_and_receive(messages))
-        if aggregate is not None:
-            result.arrays = arrays = aggregate
-        if should_stop(number, result):
-            break
-    return result
-
-
 def play_until_stopped(keeper: MemoryKeeper, rounds: int) -> tuple[list[float], list[float]]:
     """Return the last model, and the sums of the models that the callback has seen. It stops at the third."""
     seen = []
@@ -216,12 +203,13 @@ def play_until_stopped(keeper: MemoryKeeper, rounds: int) -> tuple[list[float], 
         return len(seen) == 3
 
     arguments = strategies.FedAvg(), Grid(False), ArrayRecord({"w": Array(np.zeros(2))}), rounds
-    bound = inspect.signature(start_with_should_stop).bind(*arguments, should_stop=should_stop)
+    start = strategies.Strategy.start
+    bound = inspect.signature(start).bind(*arguments, should_stop=should_stop)
     bound.apply_defaults()
     generators = randomness.Randomness(b"secret", is_promised=False, seed_secret=None)
     with generators.installed():
         generators.seed(3, None)
-        result = kept_rounds.start(start_with_should_stop, bound, keeper, None)
+        result = kept_rounds.start(start, bound, keeper, None)
     return result.arrays["w"].numpy().tolist(), seen
 
 

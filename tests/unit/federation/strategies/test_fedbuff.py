@@ -369,3 +369,19 @@ def test_what_is_put_around_it_is_told() -> None:
     content = RecordDict({"arrays": model(), "metrics": MetricRecord({"num-examples": 1})})
     with pytest.raises(RuntimeError, match="another strategy cannot be put around it"):
         FedBuff().aggregate_train(1, [Message(content, reply_to=message)])
+
+
+@pytest.mark.parametrize(("evaluate_every", "evaluated"), [(None, [3]), (2, [2, 3]), (3, [3])])
+def test_should_stop_makes_a_version_the_last_one(evaluate_every: int | None, evaluated: list[int]) -> None:
+    fleet, seen = Fleet(range(2, 10), list), []  # all eight updates arrive together
+
+    def should_stop(version: int, result: Any) -> bool:
+        seen.append((version, sorted(result.train_metrics_clientapp)))
+        return version == 3
+
+    strategy = FedBuff(buffer_size=2, evaluate_every=evaluate_every)
+    result = strategy.start(fleet, model(), 9, should_stop=should_stop)
+    assert seen == [(1, [1]), (2, [1, 2]), (3, [1, 2, 3])]
+    assert sorted(result.evaluate_metrics_clientapp) == evaluated
+    by_node = sorted(fleet.delivered, key=lambda update: update[1][0])
+    np.testing.assert_allclose(result.arrays["w"].numpy(), reference(by_node[:6], 2, 1.0), rtol=1e-5)
