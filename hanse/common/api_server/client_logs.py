@@ -8,7 +8,13 @@ from federation.kube import client
 from federation.runtime import pods
 from hanse.common.api_server import kube_api
 
-LABEL = f"{pods.COMPONENT}=client-log"
+_COMPONENT = "client-log"
+LABEL = f"{pods.COMPONENT}={_COMPONENT}"
+
+
+def is_log(secret: client.Object) -> bool:
+    """Return whether a Secret holds a client's lines instead of credentials."""
+    return (secret["metadata"].get("labels") or {}).get(pods.COMPONENT) == _COMPONENT
 
 
 async def read(api: client.Client, namespace: str, labels: str = LABEL) -> dict[str, list[str]]:

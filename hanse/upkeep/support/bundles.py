@@ -105,7 +105,7 @@ async def _begin(api: client.Client, namespaces: Sequence[str]) -> Bundle:
     for namespace in namespaces:
         with contextlib.suppress(errors.Forbidden):  # the patterns still apply
             secrets += (await api.list("Secret", namespace)).items
-    bundle = Bundle(redaction.Redactor(secrets))
+    bundle = Bundle(redaction.Redactor(secret for secret in secrets if not client_logs.is_log(secret)))
     versions = {"command": _versions()}
     with bundle.part("the version of Kubernetes"):
         versions["cluster"] = {"kubernetes": await api.version()}
