@@ -18,7 +18,7 @@ def main() -> None:
     """Read the configuration and run the client until the training ends or the agent does."""
     parser = argparse.ArgumentParser(prog="python -m edge_agent.client", description=__doc__)
     parser.add_argument("--config", type=Path, required=True, help="the client's configuration (JSON)")
-    parser.add_argument("--several-processes", action="store_true", help="fail if this version has no ranks")
+    parser.add_argument("--several-processes", action="store_true", help="ignored; agents of 0.13 pass it")
     parser.add_argument("--checks-replies", action="store_true", help="fail if this version checks none")
     if "LOCAL_RANK" in os.environ and not sys.argv[1:]:
         sys.exit(app_launchers.RELAUNCH_REFUSAL)

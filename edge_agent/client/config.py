@@ -15,9 +15,6 @@ from federation.telemetry.logs import LogLevel as LogLevel
 Scalar = bool | int | float | str
 """The types that Flower allows in a run config and a node config."""
 
-SEVERAL_PROCESSES = "--several-processes"
-"""This option ends a client of an older image, which would ignore `ClientConfig.processes`."""
-
 CHECKS_REPLIES = "--checks-replies"
 """This option ends a client of an older image, which would send undeclared records and the text of errors."""
 
@@ -90,7 +87,7 @@ class KeptModel(pydantic.BaseModel):
     metric: str = ""
     """The evaluation metric by which both are compared; empty: they are not."""
     has_personal_state: bool = False
-    """Always true for an app with `personal-state`, which a client of 0.12 refuses without this field."""
+    """Always true for an app with `personal-state`."""
 
 
 class ClientConfig(pydantic.BaseModel):
@@ -128,7 +125,7 @@ class ClientConfig(pydantic.BaseModel):
     stops_when_idle: bool = False
     """Whether the agent stops this client when it is idle. The client then says whether that is safe."""
     rehearses: bool = False
-    """Whether a script may exit with REHEARSED. A client of 0.12 rehearses only with this field."""
+    """Whether a script may exit with REHEARSED."""
     discards_damaged_state: bool = False
     """Whether the client begins again with an empty state if it cannot read its saved one."""
     promises_privacy: bool = False
@@ -159,9 +156,8 @@ class ClientConfig(pydantic.BaseModel):
     kept_model: KeptModel | None = None
     """Set if the client evaluates a model for a model service."""
     sends_error_text: bool = False
-    """Whether the text of the app's errors may leave. An agent of 0.12.0 does not say, so it stays."""
-    undeclared_records: UndeclaredRecords = UndeclaredRecords.PASS
-    """An agent of 0.12.0 does not say. Its trainings must continue after their image is rebuilt."""
+    """Whether the text of the app's errors may leave."""
+    undeclared_records: UndeclaredRecords = UndeclaredRecords.REFUSE
     log_level: LogLevel = "INFO"
 
     @property

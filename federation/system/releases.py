@@ -13,7 +13,7 @@ from typing import Final
 from federation.system.version import VERSION
 
 UNREPORTED: Final = "0.12.0"
-"""The version of a hub or a client that reports none, as those of 0.12.0 do."""
+"""The version that stands for a journal which records none, as those of 0.12.0 and earlier do."""
 
 NO_VERSION: Final = (0, 0)
 

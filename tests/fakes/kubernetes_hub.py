@@ -212,7 +212,7 @@ class Scene:
         own = credentials.CredentialDirectory(path)
         async with own.channel(leader.listeners.control_address, "coordinator.hanse.local") as channel:
             agent = running_hub.Agent(channel)
-            await agent.hello(installs_packages=bool(processor), processor=processor)
+            await agent.hello(processor=processor)
             await agent.offer("heart")
             yield agent
             agent.call.cancel()

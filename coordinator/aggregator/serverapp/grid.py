@@ -141,7 +141,7 @@ class HanseGrid(batches.BatchGrid):
     @property
     def oldest_client_version(self) -> str:
         """The oldest version of Hanse among the clients that had connected when the app first asked."""
-        versions = [text or releases.UNREPORTED for text in list(self._progress.client_versions.values())]
+        versions = list(self._progress.client_versions.values())
         oldest = "{}.{}.0".format(*min(map(releases.read_minor, [VERSION, *versions])))
         return self._history.keep_version(schema.OLDEST_CLIENT_VERSION, oldest)
 

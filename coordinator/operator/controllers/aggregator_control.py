@@ -84,9 +84,7 @@ class AggregatorControl:
         roster = None if plan.stage is desired.Stage.RESTORING else plan.roster
         self._sessions.direct(training.uid, roster, plan.rules, plan.stop)
         versions_in_use = self._models_in_use.versions(training.namespace, training.name)
-        # An aggregator of 0.12.0 takes a missing keepRounds for 3.
-        may_delete = training.spec.model.keep_rounds is not None
-        self._sessions.protect_models(training.uid, versions_in_use if may_delete else None)
+        self._sessions.protect_models(training.uid, versions_in_use)
         if self._fetches is not None:
             await self._fetches.reconcile(snap, plan)
         if snap.aggregator.progress.finished is not None:

@@ -382,11 +382,11 @@ def choose_undeclared_records(
 
 
 def _list_options(client: config.ClientConfig, directory: pathlib.PurePath) -> list[str]:
-    options = [config.SEVERAL_PROCESSES] if client.processes > 1 else []
+    options = ["--config", str(directory / CONFIG_NAME)]
     # An evaluation runs in the image of its stored version, which nobody can rebuild.
     if client.undeclared_records is config.UndeclaredRecords.REFUSE:
-        options.append(config.CHECKS_REPLIES)
-    return [*options, "--config", str(directory / CONFIG_NAME)]
+        return [config.CHECKS_REPLIES, *options]
+    return options
 
 
 def _locate_results(assignment: assignments.Checked) -> str:

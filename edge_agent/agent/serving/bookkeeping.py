@@ -46,12 +46,8 @@ def note_request(record: choice.Record, hub: str, wanted: served_models.ServedMo
             )
     # A state is used only for its dataset, and the owner's rules are now applied to the wanted one.
     stored = {name: model for name, model in stored.items() if model.state_dataset in ("", wanted.dataset)}
-    outdated = {
-        name: image
-        for name, image in record.outdated.items()
-        if (version := wanted.find_version(name)) is not None and version.image == image
-    }
-    return dataclasses.replace(record, hub=hub, wanted=wanted, stored=stored, outdated=outdated)
+    stateless = record.stateless if wanted == record.wanted else ()
+    return dataclasses.replace(record, hub=hub, wanted=wanted, stored=stored, stateless=stateless)
 
 
 def note_app(record: choice.Record, name: str, *, has_personal_state: bool) -> choice.Record:
@@ -76,8 +72,7 @@ def note_evaluation(
     if is_personal and assignment.dataset != record.wanted.dataset:  # the hub has changed it in the meantime
         return record
     if is_personal and kept_models.HAS_STATE not in measured:
-        image = assignment.image if version is None else version.image
-        return dataclasses.replace(record, outdated={**record.outdated, name: image})
+        return dataclasses.replace(record, stateless=tuple(sorted({*record.stateless, name})))
     evaluation = choice.Evaluation(
         metric=measured["metric"],
         value=measured["value"],

@@ -99,7 +99,7 @@ class Record:
     environments: by model, if its app brings packages or files. They are recorded before its evaluation.
     directories: those that Hanse has made on the claim, and that may still exist.
     personal: the models whose apps have `personal-state`. They are recorded before their evaluation.
-    outdated: those of them whose client was too old to store the state, each with the image for serving it.
+    stateless: those of them whose client has stored no state since the hub's request last changed.
     kept_approvals: by model; None in a record of 0.12.0.
     """
 
@@ -114,7 +114,7 @@ class Record:
     passing: str = ""
     directories: tuple[str, ...] = ()
     personal: tuple[str, ...] = ()
-    outdated: Mapping[str, str] = dataclasses.field(default_factory=dict)
+    stateless: tuple[str, ...] = ()
     kept_approvals: Mapping[str, KeptApproval] | None = None
 
     @property
@@ -272,11 +272,8 @@ def _compare(record: Record, value: str, baseline_value: str) -> Choice:
 
 def _wait_for(record: Record, needed: str) -> Choice:
     title = f"Version {version_of(needed)}"
-    if needed in record.outdated:
-        message = (
-            f"{title} needs this edge's own state, which its client image cannot store. Upgrade that image "
-            "to Hanse 0.12.0 or later."
-        )
+    if needed in record.stateless:
+        message = f"{title} needs this edge's own state, which its client has not stored. Upgrade its image."
         abstention = {name_of(record.wanted): Verdict.ABSTAINED} if record.wanted.rule is not None else {}
         return Choice(choose_meanwhile(record), State.REFUSED, message, verdicts=abstention)
     if needed in record.stored and not record.holds(needed):

@@ -52,9 +52,6 @@ LABELS = kube_objects.labels("served-models")
 """Labels of the claims with stored models, and of no other objects."""
 
 _NAME_TAKEN = "at this edge, another service has the name of its objects; give the service another name"
-_NEEDS_NEWER_SERVER = (
-    "This version has the edge's own state, so if its image has a Hanse before 0.12.0, upgrade that image."
-)
 
 State = reasons.ServingState
 _Key = tuple[str, str]
@@ -385,7 +382,6 @@ class ModelServers:
             if record is None:
                 _log.warning("record of a model server not readable", name=claim["metadata"]["name"])
                 continue
-            record = dataclasses.replace(record, outdated={})  # the edge may have another default image now
             if record.kept_approvals is None:
                 rules = kept_approvals.list_rules(declared.policies)
                 build_request = functools.partial(self._request, declared=declared)
@@ -453,9 +449,6 @@ class ModelServers:
         if replicas.maximum != server.record.wanted.maximum_replicas:
             message = f"{state.message} The edge's owner allows at most {replicas.maximum}."
             state = dataclasses.replace(state, message=message)
-        has_state = planned.stored.get(planned.serves, choice.Evaluation()).state_dataset
-        if has_state and state.reason is reasons.ModelServiceReason.PODS_FAIL:
-            state = dataclasses.replace(state, message=f"{state.message} {_NEEDS_NEWER_SERVER}")
         if state.progress is not conditions.Progress.READY:
             message = f"{state.message} {chosen.message}".rstrip()
             return _build_status(server, _STATES[state.progress], message, chosen)

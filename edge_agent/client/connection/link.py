@@ -236,7 +236,6 @@ class ExchangeLink:
             last_settled=self._last_settled,
             output_offer=self._output.offer,
             readiness=self._readiness,
-            **protocol.build_flags("ClientHello"),
         )
         greeted_at = self._loop.time()
         await call.write([pb.ClientFrame(hello=hello)])

@@ -75,7 +75,6 @@ class HubSide:
             version=VERSION,
             last_settled=self._last_settled,
             output_offer=pb.OUTPUT_OFFER_FILTERED,
-            **protocol.build_flags("ClientHello"),
         )
         self._greet(hello)
         self._greeted_at = time.monotonic()

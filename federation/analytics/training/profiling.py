@@ -14,7 +14,6 @@ from flwr.app import ConfigRecord, Message, RecordDict
 from flwr.serverapp import Grid
 
 from federation.analytics import reading
-from federation.analytics.disclosure import columns
 from federation.analytics.disclosure.limits import TooFewPersons
 from federation.analytics.reader import notation
 from federation.analytics.settings import Settings
@@ -118,30 +117,12 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
         inferred.schema = inferred.schema.without_training()
     elif silent_edges:
         inferred.schema.seen = None
-    if is_new_training and not inferred.schema.split and not settings.person:
-        _check_persons(by_edge)
     return Profile(inferred, by_edge, silent_edges)
 
 
 def _is_current(grid: Grid, attribute: str) -> bool:
     """Whether a version that Hanse's grid knows is newer than 0.12.0. Any other grid runs only this one."""
     return releases.read_minor(getattr(grid, attribute, VERSION)) >= (0, 13)
-
-
-def _check_persons(by_edge: Mapping[str, summaries.Summary]) -> None:
-    """With an edge on 0.12.0, the split follows only the person of the settings. Raises: NoResult."""
-    for summary in by_edge.values():
-        ids = [
-            name
-            for name, part in summary.columns.items()
-            if schema_inference.is_id(name, [part]) and schema_inference.is_repeated([part])
-        ]
-        for name in (summary.person, *filter(columns.may_be_person, (*summary.repeated_ids, *ids))):
-            if name:
-                raise NoResult(
-                    f"a person would be in the training and in the evaluation, because {name} repeats and an "
-                    f"edge runs Hanse 0.12.0; set `person: {json.dumps(name)}` in training.yaml"
-                )
 
 
 def check(schema: Schema, settings: Settings, origin: str) -> None:

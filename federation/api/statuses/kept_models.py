@@ -17,7 +17,7 @@ USE_STORED = "hanse-use-stored-model"
 READS_STORED = "reads_stored"
 """A key in the report of a client that knows USE_STORED."""
 HAS_STATE = "has_state"
-"""A key in the report of a client that has stored the edge's own state. An outdated image omits it."""
+"""A key in the report of a client that has stored the edge's own state."""
 CHANGED_STATE = "changed_state"
 """A key in the report if an evaluation has changed its copy of a stored state, so that it has no value."""
 

@@ -22,8 +22,6 @@ async def read(api: client.Client, namespace: str, labels: str = LABEL) -> dict[
     logs = {}
     for config_map in (await api.list("ConfigMap", namespace, labels=labels)).items:
         name = config_map["metadata"]["name"]
-        if text := (config_map.get("data") or {}).get(pods.LOG_KEY):  # an agent of 0.12.0 has stored it
-            logs[name] = text.splitlines()
-        elif secret := await kube_api.absent_is_none(api.get("Secret", name, namespace)):
+        if secret := await kube_api.absent_is_none(api.get("Secret", name, namespace)):
             logs[name] = base64.b64decode(secret["data"][pods.LOG_KEY]).decode(errors="replace").splitlines()
     return logs

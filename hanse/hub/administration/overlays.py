@@ -16,8 +16,6 @@ from hanse.installation import api_server_ports, applying
 _KINDS = ("ConfigMap", "Deployment", "NetworkPolicy", "PodDisruptionBudget", "Service", "ServiceAccount")
 """Roles and admission policies are left out, because each version changes them."""
 _LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration"
-_PREVIOUS_MODULE = "coordinator.door"
-"""The init container of the version before runs it. Like the image, it is no setting of an overlay."""
 
 
 async def list_lost_settings(
@@ -57,8 +55,6 @@ def _compare(before: Any, after: Any, path: str, image: str) -> Iterator[str]:
             yield from _compare(before[name], after.get(name), f"{path}.{name}", image)
     elif isinstance(before, list) and isinstance(after, list):
         for index, item in enumerate(before):
-            if item == _PREVIOUS_MODULE:
-                continue
             if all(any(_compare(item, candidate, path, image)) for candidate in after):
                 name = item.get("name") if isinstance(item, dict) else None
                 namesake = next(

@@ -160,7 +160,7 @@ def train_with_faults(clusters: Clusters) -> None:
     assert large["resources"]["limits"][DEVICE] == "2"
     assert older["image"].endswith(f":{earlier_releases.PREVIOUS_VERSION}")
     assert DEVICE not in older["resources"].get("limits", {})
-    killing.kill_in_pod(clusters, LARGE, "hanse", CLIENTS, "--several-processes")
+    killing.kill_in_pod(clusters, LARGE, "hanse", CLIENTS, "--checks-replies")
     clusters.release(NAME, [LARGE])
     status = clusters.ended(NAME)
     assert status["phase"] == "Completed", trainings.condition(status, "Failed")

@@ -187,7 +187,7 @@ async def test_the_hub_knows_that_an_agent_was_evicted(hub: running_hub.LocalHub
     own = await hub.join("zurich")
     async with hub.channel(own) as channel:
         agent = running_hub.Agent(channel)
-        assert (await agent.hello()).knows_eviction
+        await agent.hello()
         await agent.call.write(hanse_pb2.AgentMessage(evicted=hanse_pb2.Evicted()))
         await agent.call.done_writing()
         assert "drain" in (await connection(hub, "AgentEvicted"))["message"]

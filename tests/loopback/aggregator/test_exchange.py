@@ -461,7 +461,7 @@ def test_the_grid_keeps_the_oldest_version_of_its_first_clients(federation: fake
     federation.client("zurich", adds(1))
     federation.started()
     assert federation.progress.client_versions == {"zurich": VERSION}
-    federation.progress.client_versions["geneva"] = ""  # a client of 0.12.0 reports none
-    assert federation.grid.oldest_client_version == "0.12.0"
+    federation.progress.client_versions["geneva"] = "0.13.2"
+    assert federation.grid.oldest_client_version == "0.13.0"
     federation.progress.client_versions["geneva"] = VERSION
-    assert (federation.grid.oldest_client_version, federation.grid.first_version) == ("0.12.0", VERSION)
+    assert (federation.grid.oldest_client_version, federation.grid.first_version) == ("0.13.0", VERSION)

@@ -36,7 +36,7 @@ def has_reason(type_: str, reason: str):
 async def test_agent_of_a_neighboring_version_is_welcomed(hub: LocalHub, version: str) -> None:
     async with hub.channel(await hub.join("zurich")) as channel:
         welcome = await Agent(channel).hello(agent_version=version)
-    assert (welcome.version, welcome.knows_quota, welcome.knows_eviction) == (VERSION, True, True)
+    assert welcome.version == VERSION
 
 
 @pytest.mark.promise("The hub refuses an agent that is too old, and its status gives both versions")

@@ -574,7 +574,7 @@ async def test_a_service_cannot_take_the_objects_of_another_teams_service(
         assert "deletionTimestamp" not in claim["metadata"]
 
 
-async def test_an_older_client_or_server_keeps_the_edge_at_its_version_and_is_asked_to_upgrade(
+async def test_a_client_that_stores_no_state_keeps_the_edge_at_its_version(
     cluster: kubernetes_edge.Cluster, agent: kubernetes_edge.Agent, tmp_path: pathlib.Path
 ) -> None:
     the_hub = agent.hub
@@ -592,16 +592,4 @@ async def test_an_older_client_or_server_keeps_the_edge_at_its_version_and_is_as
         serve(the_hub, "21")
         await hear(the_hub, "WaitingForModel", "20")
         await evaluate(the_hub, cluster, "21", value="0.9", beside="hospitals.20", beside_value="0.84")
-        assert "Upgrade that image to Hanse 0.12.0" in (await hear(the_hub, "Refused", "20")).message
-
-        # The server of an older image exits, because it does not know the option.
-        await cluster.api.replace_status("Deployment", NAME, cluster.namespace, {"replicas": 1})
-        metadata = {**template["metadata"], "name": "older", "namespace": cluster.namespace}
-        pod = await cluster.api.create({"apiVersion": "v1", "kind": "Pod", **template, "metadata": metadata})
-        ended = {"terminated": {"exitCode": 2, "reason": "Error"}}
-        await cluster.say(
-            pod, phase="Running", containerStatuses=[kubernetes_edge.container(ended) | {"ready": False}]
-        )
-        while "does not start" not in (message := (await the_hub.hear("serving")).message):
-            pass
-        assert "if its image has a Hanse before 0.12.0, upgrade that image" in message
+        assert "state, which its client has not stored" in (await hear(the_hub, "Refused", "20")).message

@@ -60,18 +60,15 @@ async def test_an_aggregator_whose_pod_waits_gets_a_new_certificate() -> None:
     assert scene.renewals == 1
 
 
-@pytest.mark.parametrize(("model", "protected"), [({"keepRounds": 3}, frozenset()), ({}, None)])
-async def test_aggregators_may_prune_models_with_keep_rounds_once_the_services_are_listed(
-    model, protected
-) -> None:
-    """None tells every aggregator to delete nothing, also one of 0.12.0."""
+async def test_aggregators_may_prune_models_with_keep_rounds_once_the_services_are_listed() -> None:
+    """None tells the aggregator to delete nothing."""
     scene = Scene()
     scene.operator.models_in_use.await_services()
-    async with running_training(scene, model=model):
+    async with running_training(scene, model={"keepRounds": 3}):
         assert list(scene.edges.protected_models.values()) == [None]
         scene.operator.models_in_use.services_listed()
         await scene.settle()
-        assert list(scene.edges.protected_models.values()) == [protected]
+        assert list(scene.edges.protected_models.values()) == [frozenset()]
 
 
 async def test_a_new_ca_restarts_the_aggregators(scene: Scene) -> None:

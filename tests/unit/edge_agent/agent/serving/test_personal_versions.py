@@ -42,14 +42,14 @@ def record() -> choice.Record:
     return bookkeeping.note_request(dataclasses.replace(first, serves="wear.1"), "hub", want(2))
 
 
-def test_an_older_client_leaves_the_version_as_it_is_until_the_image_changes(record: choice.Record) -> None:
+def test_a_missing_state_leaves_the_version_as_it_is_until_the_image_changes(record: choice.Record) -> None:
     record = bookkeeping.note_request(evaluate(record, "wear.2"), "hub", want(2))
     chosen = choose(record)
     assert (chosen.serves, chosen.state, chosen.needed) == ("wear.1", "Refused", "")
     assert chosen.verdicts == {"wear.2": "Abstained"}
-    assert "Upgrade that image to Hanse 0.12.0" in chosen.message
+    assert "state, which its client has not stored" in chosen.message
 
-    record = bookkeeping.note_request(record, "hub", want(2, image="client:0.12.0"))
+    record = bookkeeping.note_request(record, "hub", want(2, image="client:2"))
     assert choose(record).needed == "wear.2"
     assert choose(evaluate(record, "wear.2", "has_state")).serves == "wear.2"
 

@@ -172,13 +172,6 @@ def test_new_keys_go_only_to_a_new_training_of_new_edges(
     assert ("split" in keys, "seen" in keys) == (is_recorded, is_recorded and not has_file)
 
 
-def test_with_an_older_edge_the_settings_must_have_the_person(tmp_path: Path) -> None:
-    grid = Grid(write_visits(tmp_path, "patient_id", range(50), 3), "0.13.0", "0.12.0")
-    with pytest.raises(NoResult, match='set `person: "patient_id"`'):
-        grid.ask()
-    assert grid.ask(person="patient_id").inferred.schema.inputs == ["x"]
-
-
 def test_a_few_missing_values_leave_it_open_whether_the_model_has_seen_any(tmp_path: Path) -> None:
     rows = [
         ("" if row < 2 else x, "" if row < 9 else x, x, "ab"[row % 2], "c" if row else "rare", y)

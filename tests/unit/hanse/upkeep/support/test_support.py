@@ -25,6 +25,7 @@ LINES = [
     KEY,
     json.dumps({"event": "client output", "level": "info", "timestamp": "", "line": "PLANTED9"}),
 ]
+OF_A_LOG = {"app.kubernetes.io/component": "client-log"}
 ROW = "63,male,angina"
 
 
@@ -74,13 +75,8 @@ def test_an_edges_bundle_has_no_secret_and_no_row(
             data={"config.json": '{"proxy": "http://a:PLANTED9@p"}'},
         ),
         core("ConfigMap", "rows", "hanse", {}, data={"data.csv": ROW}),
-        core(
-            "ConfigMap",
-            "ended-log",
-            "hanse",
-            {"app.kubernetes.io/component": "client-log"},
-            data={"log": ROW},
-        ),
+        core("ConfigMap", "ended-log", "hanse", OF_A_LOG),
+        core("Secret", "ended-log", "hanse", OF_A_LOG, data={"log": base64.b64encode(ROW.encode()).decode()}),
         secret("hanse"),
         pod("agent", "hanse", "agent"),
         pod("client", "hanse", "client", last_words=ROW),
