@@ -12,6 +12,9 @@ from typing import Final
 
 from federation.system.version import VERSION
 
+OLDEST: Final = "0.13.0"
+"""The minor version before this one. It cannot be computed, because 1.0.0 may follow any 0.x."""
+
 UNREPORTED: Final = "0.12.0"
 """The version that stands for a journal which records none, as those of 0.12.0 and earlier do."""
 
@@ -25,8 +28,7 @@ def read_minor(version: str) -> tuple[int, int]:
 
 
 OWN_MINOR: Final = read_minor(VERSION)
-OLDEST_MINOR: Final = (OWN_MINOR[0], OWN_MINOR[1] - 1)
-OLDEST: Final = "{}.{}.0".format(*OLDEST_MINOR)
+OLDEST_MINOR: Final = read_minor(OLDEST)
 
 
 def is_supported(version: str) -> bool:

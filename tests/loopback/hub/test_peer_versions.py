@@ -18,13 +18,14 @@ from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
 from federation.wire import hanse_pb2_grpc as pb_grpc
 from federation.wire.bandwidth import throttling
-from tests.fakes import agent_link, running_hub, waiting
+from tests.fakes import agent_link, earlier_releases, running_hub, waiting
 from tests.fakes.running_hub import Agent, LocalHub, denied
 
 hub, scripted_hub = running_hub.hub, agent_link.hub
 
 MAJOR, MINOR = map(int, VERSION.split(".")[:2])
-NEXT, PREVIOUS, TOO_OLD = (f"{MAJOR}.{MINOR + step}.0" for step in (1, -1, -2))
+NEXT = f"{MAJOR}.{MINOR + 1}.0"
+PREVIOUS, TOO_OLD = earlier_releases.PREVIOUS_VERSION, earlier_releases.REFUSED_VERSION
 ZURICH = stores.Key("EdgeCluster", "zurich", "")
 
 
@@ -32,7 +33,9 @@ def has_reason(type_: str, reason: str):
     return lambda status: conditions.get(status, type_)["reason"] == reason
 
 
-@pytest.mark.parametrize("version", [PREVIOUS, f"{MAJOR}.{MINOR - 1}.7", VERSION, NEXT])
+@pytest.mark.parametrize(
+    "version", [PREVIOUS, PREVIOUS.removesuffix("0") + "7", VERSION, NEXT, f"{MAJOR + 1}.0.0"]
+)
 async def test_agent_of_a_neighboring_version_is_welcomed(hub: LocalHub, version: str) -> None:
     async with hub.channel(await hub.join("zurich")) as channel:
         welcome = await Agent(channel).hello(agent_version=version)
