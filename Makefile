@@ -113,13 +113,14 @@ test-newest-flower:  ## try the newest Flower, also beyond the cap in pyproject.
 	@$(ENVIRONMENT) .venv base
 	$(BIN)/python -m tools.newest_flower "$$(.venv-flower/bin/python -c 'import flwr; print(flwr.__version__)')"
 
-lint: $(if $(CHECKS),lanes,lint-alone)  ## check style, types, import rules and generated files
+lint: $(if $(CHECKS),lanes,lint-alone)  ## check style, size, types, import rules and generated files
 
 lint-alone:
 	@$(ENVIRONMENT) .venv base dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/python tools/style_rules.py
+	$(BIN)/python tools/line_ceiling.py
 	$(BIN)/mypy
 	$(BIN)/mypy --platform darwin --cache-dir .mypy_cache/darwin -p coordinator -p edge_agent -p federation -p hanse
 	$(BIN)/python tools/type_templates.py
