@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from edge_agent.policy import run_configs
 from federation.api import meta, sentences
 from federation.api import policy as api
-from federation.api.owner_rules import release_words
+from federation.api.owner_rules import release, release_words
 
 
 @dataclasses.dataclass(frozen=True)
@@ -127,6 +127,8 @@ def _conditions(rule: api.PolicyRule) -> Iterator[str]:
         yield "Packages come only from your image or mirror."
     if rule.queue:
         yield f"Clients wait for quota in Kueue's queue {rule.queue.name}."
+        if rule.queue.priority_class:
+            yield f"They have the priority class {rule.queue.priority_class} there."
     if rule.serve is api.Effect.ALLOW:
         yield "Their models may be served at your edge."
     elif rule.serve is api.Effect.DENY:
@@ -161,11 +163,7 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
         )
     if rule.release is not None:
         yield from release_words.describe(rule.release)
-        if rule.release.epsilon:
-            yield (
-                f"The dataset must be private. A training spends at most epsilon {rule.release.epsilon} per "
-                "person or row, as the dataset's spec.privacy.unit says."
-            )
+        yield from _release_details(rule.release)
     elif not masks and not has_trainer:
         yield "This rule filters nothing: arrays, metrics and error messages may leave."
         if rule.app_output is api.Effect.ALLOW:
@@ -182,3 +180,22 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
         )
     if rule.limits and rule.limits.egress_bytes_per_day is not None:
         yield f"All its trainings together send at most {_size(rule.limits.egress_bytes_per_day)} a day."
+
+
+def _release_details(terms: release.Release) -> Iterator[str]:
+    """Yield the settings of an egress policy that the summary in a review omits."""
+    if terms.epsilon:
+        yield (
+            f"The dataset must be private. A training spends at most epsilon {terms.epsilon} per "
+            "person or row, as the dataset's spec.privacy.unit says."
+        )
+    if terms.replies_per_round:
+        yield f"An approval covers {terms.replies_per_round:,} replies for each round that you reviewed."
+    defaults = release.Release()
+    if terms.reply_deadline_seconds != defaults.reply_deadline_seconds:
+        yield f"An app that takes more than {terms.reply_deadline_seconds:,} s for a message has failed."
+    if terms.metric_record != defaults.metric_record:
+        yield f"Metrics leave in a record named {terms.metric_record}."
+    for custom in terms.filters:
+        if settings := ", ".join(f"{name}={value}" for name, value in custom.settings.items()):
+            yield f"The filter {custom.name} has the settings {settings}."

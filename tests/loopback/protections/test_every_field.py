@@ -6,7 +6,6 @@ their effect. A new field counts as protective until it is listed below.
 
 import importlib
 import pathlib
-import typing
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -14,6 +13,7 @@ import pydantic
 import pytest
 
 from federation.api import dataset, policy, training
+from tests.fakes.model_fields import find_model, list_fields
 from tests.loopback.protections import limits
 
 MODELS = {
@@ -38,18 +38,6 @@ NOT_PROTECTIVE = {
 }
 FIXTURES = {"owned", "masked", "agent"}
 """These apply the mark."""
-
-
-def find_model(annotation: Any) -> type[pydantic.BaseModel] | None:
-    if typing.get_origin(annotation) is None and isinstance(annotation, type):
-        return annotation if issubclass(annotation, pydantic.BaseModel) else None
-    return next(filter(None, map(find_model, typing.get_args(annotation))), None)
-
-
-def list_fields(model: type[pydantic.BaseModel], path: str) -> Iterator[str]:
-    for field in model.model_fields.values():
-        name, inner = f"{path}.{field.alias}", find_model(field.annotation)
-        yield from [name] if inner is None or name in NOT_PROTECTIVE else list_fields(inner, name)
 
 
 def list_changed(model: type[pydantic.BaseModel], values: Mapping[str, Any], path: str) -> Iterator[str]:
@@ -79,7 +67,11 @@ def list_marks() -> Iterator[pytest.Mark]:
 
 
 def test_a_quick_test_sets_each_protective_field() -> None:
-    fields = {name for root in ("policy", "rule", "dataset") for name in list_fields(MODELS[root], root)}
+    fields = {
+        name
+        for root in ("policy", "rule", "dataset")
+        for name in list_fields(MODELS[root], root, NOT_PROTECTIVE)
+    }
     fields |= set(list_fields(training.Privacy, "training.privacy"))
     tested = {
         name
