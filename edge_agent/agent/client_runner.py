@@ -30,7 +30,6 @@ from edge_agent.agent.clients import (
     app_environments,
     client_workloads,
     private_settings,
-    setups,
     state_directories,
 )
 from edge_agent.agent.datasets import offers
@@ -146,8 +145,6 @@ class ClientRunner:
         _log.info("client found running", uid=existing.assignment.uid, name=existing.name)
         self._track(existing.name, existing.assignment)
         self._credentials.take_over(existing.assignment)
-        if setups.UNDECLARED_RECORDS not in existing.setup:  # an agent of 0.12.0 has started it
-            self._backend.gate.revisions.note_earlier_pod(existing.assignment)
         decided = self._decider.decide(existing.assignment)
         is_filtered = not isinstance(decided, decision.Allowed) or decided.release is not None
         self._enqueue(events.ClientFound(existing.assignment, is_filtered, existing.setup))

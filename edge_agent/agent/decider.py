@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from edge_agent.agent import backends, lifecycle
 from edge_agent.agent.clients import setups
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.gate_control import revisions
+from edge_agent.agent.gate_control import begun_trainings, revisions
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.policy import combining, decision, idle_clients
@@ -105,7 +105,7 @@ class Decider:
         if self._backend.is_simulated:
             # Its user owns the data. It has no revisions, because a resumed run has the same data elsewhere.
             return dataclasses.replace(decided, setup=setup, allows_output=True, is_simulated=True)
-        self._backend.gate.begun_trainings.note_allowed(assignment)
+        begun_trainings.note_allowed(self._backend.gate.state_directory, assignment)
         try:
             revision = self._backend.gate.revisions.follow(assignment, offer)
         except revisions.DamagedRecord as error:
@@ -125,8 +125,8 @@ class Decider:
             declared_examples=offer.examples,
             config_maps=self.declared.config_maps,
         )
-        begun_trainings, servers = self._backend.gate.begun_trainings, self._backend.servers
-        kept_rules = begun_trainings.find_kept_rules(assignment, request, self.declared.policies)
+        state_directory, servers = self._backend.gate.state_directory, self._backend.servers
+        kept_rules = begun_trainings.find_kept_rules(state_directory, assignment, request)
         if not kept_rules and servers is not None:
             kept_rules = servers.find_kept_rules(assignment)
         return dataclasses.replace(request, kept_rules=kept_rules) if kept_rules else request

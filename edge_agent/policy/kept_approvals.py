@@ -1,30 +1,22 @@
 """Lets work that an agent of 0.12.0 has allowed continue under the rules that omit `approval`.
 
-Such a rule allowed trainings without asking, and now requires an approval. When the agent first reads the
-stored state of a training or a model service, it records what that work consists of and which rules omit
-`approval`. The work needs no approval under these rules until its terms change or the owner sets the field.
-Everything else in the rules still applies, and so does a rejection.
+Such a rule allowed trainings without asking, and now requires an approval. In the stored state of each
+such training and model service, an agent of 0.13.0 has recorded what the work consists of and which rules
+omit the field. The work needs no approval under these rules until its terms change or the owner sets the
+field. Everything else in the rules still applies, and so does a rejection.
 """
 
 from __future__ import annotations
 
 import dataclasses
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 
 from edge_agent.policy import rules
 from edge_agent.policy.decision import Request
-from federation.api import policy as api
 
 RuleNames = tuple[tuple[str, str], ...]
 """The name of a policy and of its rule, for each rule."""
-
-
-def list_rules(policies: Iterable[api.EdgePolicy]) -> RuleNames:
-    """Return the rules that omit `approval`."""
-    return tuple(
-        (policy.name, rule.name) for policy in policies for rule in policy.spec.rules if rule.omits_approval
-    )
 
 
 def identify(request: Request) -> str:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from edge_agent.agent import events
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.gate_control import begun_trainings, revisions
+from edge_agent.agent.gate_control import revisions
 from edge_agent.gate import activity, holds, local_certificates, routes
 from edge_agent.policy import decision
 from federation.runtime import processes
@@ -42,7 +42,6 @@ class GateAccess:
         self.state_directory = state_directory
         self._routes = routes.RouteDirectory(routes_directory)
         self.revisions = revisions.Revisions(state_directory)
-        self.begun_trainings = begun_trainings.BegunTrainings(self.state_directory, self.revisions)
 
     @functools.cached_property
     def _authority(self) -> local_certificates.Authority:
@@ -135,7 +134,6 @@ class GateAccess:
         processes.remove_tree(self.routes_directory / name)
         processes.remove_tree(routes.locate_state(self.state_directory, name))
         self.revisions.forget(name)
-        self.begun_trainings.forget(name)
 
     def remove_credentials(self) -> None:
         """Remove the certificates with which the gate connects. It waits until there are new ones."""

@@ -54,11 +54,11 @@ class Revision(pydantic.BaseModel, frozen=True):
     number: int = 0
     digest: str = ""
     data: _Data | None = None
-    unchecked_code: str | None = None
+    unchecked_code: str = ""
     """The digest of the app and image whose replies are not checked for undeclared records; empty if none.
 
-    A record of 0.12.0 does not have this field. Its training has declared no records, and its image may have
-    no check, so it is exempt until one of the two changes.
+    An agent of 0.13.0 has set it for a training that began under 0.12.0. That training has declared no
+    records, and its image may have no check, so it is exempt until one of the two changes.
     """
 
 
@@ -72,7 +72,6 @@ class Revisions:
     def __init__(self, state_directory: pathlib.Path) -> None:
         self._state_directory = state_directory
         self._revisions: dict[str, Revision | None] = {}
-        self._earlier_pods: dict[str, str] = {}
 
     def follow(self, assignment: assignments.Checked, offer: offers.Offer) -> Revision:
         """Return the current revision, which is a new one if the offer has other data. It blocks briefly.
@@ -86,9 +85,7 @@ class Revisions:
                 f"the edge cannot tell whether its data have changed, because {directory / _FILE} is "
                 "damaged; if they have not, its owner can remove that file; otherwise start a new training"
             )
-        unchecked_code = self._earlier_pods.pop(name, "" if earlier is None else earlier.unchecked_code)
-        if unchecked_code is None:
-            unchecked_code = digest_code(assignment)
+        unchecked_code = "" if earlier is None else earlier.unchecked_code
         revision = _advance(earlier, offer).model_copy(update={"unchecked_code": unchecked_code})
         if revision == earlier:
             return revision
@@ -100,19 +97,9 @@ class Revisions:
             _log.warning("revision of the data not stored", name=name, error=str(error))
         return revision
 
-    def note_earlier_pod(self, assignment: assignments.Checked) -> None:
-        """Exempt a pod that an agent of 0.12.0 has started, even if the edge has lost its records."""
-        self._earlier_pods[client_workloads.make_name(assignment.uid, assignment.name)] = digest_code(
-            assignment
-        )
-
     def read_number(self, name: str) -> int:
         """Return the number of a client's latest revision. It blocks briefly."""
         return (self._read(name) or Revision()).number
-
-    def was_allowed(self, name: str) -> bool:
-        """Return whether any agent has allowed the training of this client. It blocks briefly."""
-        return name in self._earlier_pods or self._read(name) is not None
 
     def forget(self, name: str) -> None:
         self._revisions.pop(name, None)

@@ -100,7 +100,7 @@ class Record:
     directories: those that Hanse has made on the claim, and that may still exist.
     personal: the models whose apps have `personal-state`. They are recorded before their evaluation.
     stateless: those of them whose client has stored no state since the hub's request last changed.
-    kept_approvals: by model; None in a record of 0.12.0.
+    kept_approvals: by model.
     """
 
     hub: str
@@ -115,7 +115,7 @@ class Record:
     directories: tuple[str, ...] = ()
     personal: tuple[str, ...] = ()
     stateless: tuple[str, ...] = ()
-    kept_approvals: Mapping[str, KeptApproval] | None = None
+    kept_approvals: Mapping[str, KeptApproval] = dataclasses.field(default_factory=dict)
 
     @property
     def baseline(self) -> str:

@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
-import functools
 import pathlib
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 
@@ -126,7 +125,7 @@ class ModelServers:
         for model in models:
             server = self._servers.get(model.key)
             if server is None:
-                self._servers[model.key] = self._create_server(choice.Record(hub, model, kept_approvals={}))
+                self._servers[model.key] = self._create_server(choice.Record(hub, model))
             elif (server.record.hub, server.record.wanted) != (hub, model):
                 server.record = bookkeeping.note_request(server.record, hub, model)
                 server.has_changed = True
@@ -296,7 +295,7 @@ class ModelServers:
             declared = await self._declared()
             try:
                 if not self._is_restored.is_set():
-                    await self._restore(declared)
+                    await self._restore()
                 for key in self._unwanted():
                     await self._remove(key)
             except errors.KubernetesError as error:
@@ -365,11 +364,11 @@ class ModelServers:
 
         Raises: KubernetesError.
         """
-        await self._restore(owner_files.Resources())
+        await self._restore()
         for key in tuple(self._servers):
             await self._remove(key)
 
-    async def _restore(self, declared: owner_files.Resources) -> None:
+    async def _restore(self) -> None:
         """Read what an earlier agent has stored. Raises: KubernetesError."""
         labels = kube_objects.selector(LABELS)
         for claim in (
@@ -382,10 +381,6 @@ class ModelServers:
             if record is None:
                 _log.warning("record of a model server not readable", name=claim["metadata"]["name"])
                 continue
-            if record.kept_approvals is None:
-                rules = kept_approvals.list_rules(declared.policies)
-                build_request = functools.partial(self._request, declared=declared)
-                record = kept_versions.take_over(record, rules, build_request)
             key = record.wanted.key
             server = self._servers.get(key)
             if server is not None:  # the hub's list arrived first

@@ -1,13 +1,10 @@
 """Which clients the agent tells to check their replies, and which ones an upgrade leaves as they are."""
 
+import hashlib
 import json
 from dataclasses import replace
 
-import pytest
-
-from edge_agent.agent.clients import setups
 from edge_agent.gate import routes
-from federation.runtime import processes
 from tests.fakes import agent_link, wired_edge
 from tests.fakes.wired_edge import NAMESPACE, Job, WiredEdge
 
@@ -50,31 +47,20 @@ async def test_a_simulated_cluster_shows_errors_and_only_notes_records(edge: Wir
         assert read_check(await edge.start(edge.training())) == ("note", False, True)
 
 
-@pytest.mark.parametrize("lost", ["pod", "records"])
-async def test_a_training_of_0_12_stays_unchecked_until_its_image_changes(edge: WiredEdge, lost: str) -> None:
+async def test_a_training_of_0_12_stays_unchecked_until_its_image_changes(edge: WiredEdge) -> None:
     begun, new = edge.training(image="team:1", maximum_restarts=3), edge.training("oncology", image="team:1")
     async with edge.running():
         edge.assign(begun)
         job = await edge.start(begun)
-    directory = routes.locate_state(edge.paths.gate_state, job.name)
-    if lost == "records":
-        processes.remove_tree(directory)
-        setup = json.loads(job.manifest["metadata"]["annotations"][setups.ANNOTATION])
-        del setup["error text"], setup["undeclared records"]
-        annotations = {setups.ANNOTATION: json.dumps(setup)}
-        await edge.api.patch("Job", job.name, NAMESPACE, {"metadata": {"annotations": annotations}})
-    else:
-        revision = json.loads((directory / "data-revision.json").read_text())
-        del revision["unchecked_code"]
-        (directory / "data-revision.json").write_text(json.dumps(revision))
-        await edge.api.delete("Job", job.name, NAMESPACE)
+    file = routes.locate_state(edge.paths.gate_state, job.name) / "data-revision.json"
+    code = json.dumps([begun.app_digest, None, "team:1"]).encode()
+    exemption_of_0_13 = {"unchecked_code": hashlib.sha256(code).hexdigest()[:32]}
+    file.write_text(json.dumps(json.loads(file.read_text()) | exemption_of_0_13))
+    await edge.api.delete("Job", job.name, NAMESPACE)
 
     async with edge.running():
         edge.assign(begun, new)
         assert read_check(await edge.start(new)) == ("refuse", True, False)
-        if lost == "records":
-            assert await edge.is_untouched(job)
-            await edge.end(job, 1)
         job = await edge.start(begun, after=job)
         assert read_check(job) == ("pass", False, False)
         edge.assign(replace(begun, image="team:2"), new)

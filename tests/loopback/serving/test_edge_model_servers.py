@@ -396,21 +396,35 @@ async def test_only_the_versions_of_an_earlier_agent_need_no_approval(
         await deployed(cluster, "20")
         await hear(the_hub, "Serving", "20")
 
-    # The rule and the record become those of 0.12.0.
     rules = [{"name": "cardiology-only", "serve": "Allow"}]
     await cluster.apply("EdgePolicy", "owner", "hanse.dev/v1alpha1", spec={"rules": rules})
+    async with agent.working():
+        await the_hub.hear("datasets")
+        serve(the_hub, "20")
+        await hear(the_hub, "Refused")
+        owner = await cluster.until("EdgePolicy", lambda owner: owner.get("status", {}).get("requests"))
+    (request,) = owner["status"]["requests"]
+
+    # The record becomes one that 0.13.0 has taken over from 0.12.0.
     name = NAME + server_pods.CLAIM_SUFFIX
     claim = await cluster.api.get("PersistentVolumeClaim", name, cluster.namespace)
     record = json.loads(claim["metadata"]["annotations"][model_servers.RECORD_ANNOTATION])
-    del record["kept_approvals"]
+    record["outdated"] = {}
+    record["kept_approvals"]["hospitals.20"] = {
+        "rules": [["owner", "cardiology-only"]],
+        "service_terms": approvals.Terms.model_validate(request["terms"]).id,
+        "dataset": "heart-disease",
+        "code_digest": record["stored"]["hospitals.20"]["code_digest"],
+        "client_images": [""],
+    }
     metadata = {"annotations": {model_servers.RECORD_ANNOTATION: json.dumps(record)}}
     await cluster.api.patch("PersistentVolumeClaim", name, cluster.namespace, {"metadata": metadata})
 
     async with agent.working():
         await the_hub.hear("datasets")
         serve(the_hub, "21")
+        await deployed(cluster, "20")
         assert "requires the owner's approval" in (await hear(the_hub, "Refused", "20")).message
-        assert "Deployment" in await left(cluster)
     async with agent.working():
         await the_hub.hear("datasets")
         the_hub.want(evaluation("21"))

@@ -1,4 +1,4 @@
-"""A rule that omits `approval` asks the owner, unless an agent of 0.12.0 has allowed the training."""
+"""A rule that omits `approval` asks the owner, unless an agent of 0.13.0 has kept an approval."""
 
 from __future__ import annotations
 
@@ -21,6 +21,8 @@ from tests.fakes import owned_edge, resources, system_calls
 
 RULE = {"name": "research"}
 REVISION_OF_0_12 = '{"number":0,"digest":"","data":{"place":"","reload":"","content":"","checksum":""}}'
+RECORD_OF_0_13 = '{"terms":"9bd30324145eb33e97cdde5a005dde34","rules":[["owner","research"]]}'
+"""What that release has stored for the training of `OwnedEdge`, when it found the revision above."""
 
 
 class Edge:
@@ -38,11 +40,15 @@ class Edge:
         machine = lifecycle.AssignmentStateMachine()
         self._decider = decider.Decider("north", owned.backend, machine, lambda: owned_edge.NOW)
 
-    def allow_as_0_12(self) -> None:
+    def store(self, file: str, text: str) -> Path:
         name = client_workloads.make_name(self.training.uid, self.training.name)
         directory = routes.locate_state(self.gate.state_directory, name)
         directory.mkdir(parents=True, exist_ok=True)
-        (directory / "data-revision.json").write_text(REVISION_OF_0_12)
+        (directory / file).write_text(text)
+        return directory / file
+
+    def keep_approval(self) -> Path:
+        return self.store("kept-approval.json", RECORD_OF_0_13)
 
     def decide(self, *rules: dict, verdicts: tuple = (), **changes: object) -> str:
         policy = resources.resource("EdgePolicy", "owner", "hanse", {"rules": list(rules or [RULE])})
@@ -82,18 +88,21 @@ def test_a_training_waits_once_its_rule_no_longer_says_automatic(edge: Edge) -> 
 
 @pytest.mark.promise("A training that has begun at an edge keeps its approval in an upgrade")
 def test_a_begun_training_continues_after_the_upgrade_and_a_restart(edge: Edge) -> None:
-    edge.allow_as_0_12()
+    record = edge.keep_approval()
     assert edge.decide() == "Allowed"
     edge.restart()
     assert edge.decide(rounds=9, run_config=json.dumps({"num-server-rounds": 9})) == "Allowed"
     assert edge.decide(uid="another") == "ApprovalNeeded"
+    assert record.read_text() == RECORD_OF_0_13
 
 
-def test_a_training_that_began_during_a_rollback_continues_after_the_next_upgrade(edge: Edge) -> None:
+def test_a_training_without_a_readable_record_waits(edge: Edge) -> None:
+    edge.store("data-revision.json", REVISION_OF_0_12)
     assert edge.decide() == "ApprovalNeeded"
-    edge.allow_as_0_12()
-    edge.restart()
-    assert edge.decide() == "Allowed"
+    edge.store("kept-approval.json", RECORD_OF_0_13[:-1])
+    assert edge.decide() == "ApprovalNeeded"
+    assert edge.decide(RULE | {"approval": "Automatic"}) == "Allowed"
+    assert not edge.decided.is_unchecked
 
 
 @pytest.mark.parametrize(
@@ -101,14 +110,14 @@ def test_a_training_that_began_during_a_rollback_continues_after_the_next_upgrad
     [{"app_digest": "sha256:" + "ab" * 32}, {"run_config": '{"label": "name"}'}, {"image": "own:1"}],
 )
 def test_a_begun_training_with_other_terms_waits(edge: Edge, changes: dict) -> None:
-    edge.allow_as_0_12()
+    edge.keep_approval()
     assert edge.decide() == "Allowed"
     edge.restart()
     assert edge.decide(**changes) == "ApprovalNeeded"
 
 
 def test_the_owner_still_decides_about_a_begun_training(edge: Edge) -> None:
-    edge.allow_as_0_12()
+    edge.keep_approval()
     assert edge.decide() == "Allowed"
     assert edge.decide({"name": "written-later"}) == "ApprovalNeeded"
     assert edge.decide(verdicts=(edge.make_verdict("Rejected"),)) == "PolicyDenied"
@@ -116,14 +125,14 @@ def test_the_owner_still_decides_about_a_begun_training(edge: Edge) -> None:
 
 
 def test_the_next_run_of_a_begun_training_waits(edge: Edge) -> None:
-    edge.allow_as_0_12()
+    edge.keep_approval()
     assert edge.decide() == "Allowed"
     edge.gate.discard(client_workloads.make_name(edge.training.uid, edge.training.name))
     assert edge.decide() == "ApprovalNeeded"
 
 
 def test_a_begun_training_waits_if_its_code_was_rejected_under_another_name(edge: Edge) -> None:
-    edge.allow_as_0_12()
+    edge.keep_approval()
     assert edge.decide() == "Allowed"
     assert edge.decide(uid="another", name="another") == "ApprovalNeeded"
     rejection = approvals.Verdict(
@@ -132,31 +141,14 @@ def test_a_begun_training_waits_if_its_code_was_rejected_under_another_name(edge
     assert edge.decide(verdicts=(rejection,)) == "ApprovalNeeded"
 
 
-def fail_to_store_the_record(patch: pytest.MonkeyPatch) -> None:
-    system_calls.fail(patch, "replace", errno.ENOSPC, lambda _, target: "kept-approval" in str(target))
-
-
-def test_a_new_training_does_not_pass_for_a_begun_one_after_a_full_disk(edge: Edge, monkeypatch) -> None:
+def test_a_new_training_gets_the_empty_record_that_a_rollback_needs(edge: Edge, monkeypatch) -> None:
     automatic = RULE | {"approval": "Automatic"}
     with monkeypatch.context() as patch:
-        fail_to_store_the_record(patch)
+        system_calls.fail(patch, "replace", errno.ENOSPC, lambda _, target: "kept-approval" in str(target))
         assert edge.decide(automatic) == "Allowed"
-        assert edge.decide() == "ApprovalNeeded"
     assert edge.decide(automatic) == "Allowed"
-    edge.restart()
-    assert edge.decide() == "ApprovalNeeded"
-
-
-def test_a_begun_training_keeps_only_its_terms_after_a_full_disk(edge: Edge, monkeypatch) -> None:
-    edge.allow_as_0_12()
-    with monkeypatch.context() as patch:
-        fail_to_store_the_record(patch)
-        assert edge.decide() == "Allowed"
-        assert edge.decide(image="own:1") == "ApprovalNeeded"
-    assert edge.decide() == "Allowed"
-    edge.restart()
-    assert edge.decide(image="own:1") == "ApprovalNeeded"
-    assert edge.decide() == "Allowed"
+    (record,) = edge.gate.state_directory.rglob("kept-approval.json")
+    assert json.loads(record.read_text()) == {"terms": "", "rules": []}
 
 
 def test_only_the_agents_user_can_read_or_change_what_a_training_keeps(edge: Edge) -> None:
