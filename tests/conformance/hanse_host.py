@@ -196,6 +196,7 @@ def _client(
         training_name=NAME,
         training_uid="conformance",
         sends_error_text=True,
+        undeclared_records=client_config.UndeclaredRecords.PASS,
         aggregator_address=exchange,
         aggregator_server_name=identities.AggregatorIdentity(hub.TRUST_DOMAIN, NAMESPACE, NAME).server_name,
         credential_directory=own.path,

@@ -112,6 +112,7 @@ class Site:
             watcher.join()
 
     def _build_config(self, settings: dict[str, Any]) -> config.ClientConfig:
+        usual = {"node_config": {"rows": "Ada"}, "sends_error_text": True, "undeclared_records": "pass"}
         return config.ClientConfig(
             cluster="zurich",
             dataset="heart",
@@ -126,7 +127,7 @@ class Site:
             state_directory=self.directory / "state",
             state_key_file=self.directory / "key",
             termination_log=self.directory / "termination-log",
-            **{"node_config": {"rows": "Ada"}, "sends_error_text": True} | settings,
+            **usual | settings,
         )
 
     def _stop_training_at_crash(self) -> None:

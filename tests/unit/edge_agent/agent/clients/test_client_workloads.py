@@ -47,6 +47,13 @@ def make(assignment: assignments.Assignment = ASSIGNMENT) -> interface.Workload:
     )
 
 
+def test_a_client_whose_configuration_omits_its_protections_has_them() -> None:
+    fields = json.loads(make().files["config.json"])
+    del fields["undeclared_records"], fields["sends_error_text"]
+    read = client_config.ClientConfig.read(json.dumps(fields).encode())
+    assert (read.undeclared_records, read.sends_error_text) == ("refuse", False)
+
+
 def test_the_client_reads_what_the_agent_wrote() -> None:
     """One file in the private directory, in the client's own model, types kept."""
     workload = make()
