@@ -11,8 +11,10 @@ comparing the state before and after each message, and never by analyzing the sc
 - `variables` keeps the script's variables, with the help of `library_state` and `large_values`.
 - `files` keeps the files in its directory, with the help of `listings`, `copies` and `arranging`.
 - `environment` keeps its environment variables.
-- `losses` decides whether something that was not restored counts as lost work.
 - `rehearsal` restarts a script before its first message, to see whether it can stop when idle.
+
+State that a restart cannot restore is *lost*, which can stop a training. State is instead *dropped* when the
+owner has changed the dataset, because it may contain withdrawn rows. That is reported, but stops nothing.
 
 `client.startup` calls these modules around the load, and `restarts` calls them around each message.
 """

@@ -13,8 +13,6 @@ from typing import Any, Final
 
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client.scripts import losses
-
 RECORD: Final = "hanse.dev/script-environment"
 _CHANGES, _DATA_REVISION = "changes", "data-revision"
 
@@ -31,7 +29,7 @@ class ScriptEnvironment:
         self._originals: _Changes = {}
         """The value that each changed variable had after the load."""
         self._before: dict[str, str] = {}
-        self.lost: list[str] = []
+        self.dropped: list[str] = []
 
     def begin(self, state: RecordDict) -> None:
         """Make the environment match this state.
@@ -41,7 +39,7 @@ class ScriptEnvironment:
         record: Any = state.pop(RECORD, {})
         changes: _Changes = json.loads(record.get(_CHANGES, "{}"))
         if changes and record[_DATA_REVISION] != self._data_revision:  # it may hold withdrawn data
-            changes, self.lost = {}, [losses.describe_reload("the script's environment")]
+            changes, self.dropped = {}, ["the script's environment"]
         if changes != self._changes:
             for name, value in (self._originals | changes).items():
                 self._originals.setdefault(name, os.environ.get(name))

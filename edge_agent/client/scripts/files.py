@@ -37,7 +37,7 @@ from typing import Any, Final
 
 from flwr.app import ConfigRecord, RecordDict
 
-from edge_agent.client.scripts import arranging, copies, listings, losses
+from edge_agent.client.scripts import arranging, copies, listings
 from edge_agent.client.scripts.listings import OPEN_LOG, REMOVED, Listing
 from edge_agent.client.state import app_copy, saved_state
 from federation.system import durable
@@ -52,6 +52,9 @@ MOST_CHANGED_FILES: Final = 50_000
 
 _TOKEN, _CHANGES, _OBSTACLE = "token", "changes", "obstacle"
 
+_DROPPED = ", because the data have changed"
+"""Marks the dropped files in the stored list `lost`. A further field would make 0.13.0 ignore the listing."""
+
 
 @dataclasses.dataclass
 class _Load:
@@ -61,6 +64,7 @@ class _Load:
         token: Identifies the series of loads that this one belongs to.
         first_names: The names in the directory after the first load of the series.
         lost: Descriptions of what the restarts of the series could not restore.
+        dropped: Descriptions of the files that they have dropped because the data had changed.
     """
 
     token: str
@@ -68,6 +72,7 @@ class _Load:
     listing: Listing
     first_names: list[str]
     lost: list[str]
+    dropped: list[str]
 
 
 class ScriptFiles:
@@ -82,7 +87,7 @@ class ScriptFiles:
         self._arranger = arranging.Arranger(self._directory, self._copies, self._own / "aside")
         # These marker files are not synced. If one is lost, a message is merely rolled back once more.
         self._in_message, self._rolled_back = self._own / "in-message", self._own / "rolled-back"
-        self._load = _Load(secrets.token_hex(8), data_revision, {}, [], [])
+        self._load = _Load(secrets.token_hex(8), data_revision, {}, [], [], [])
         self._changes: Listing = {}
         """The latest version of each entry that messages have changed since the load."""
         self._earlier_changes: Listing = {}
@@ -104,6 +109,11 @@ class ScriptFiles:
     def lost(self) -> list[str]:
         """Descriptions of what restarts have failed to restore."""
         return self._load.lost
+
+    @property
+    def dropped(self) -> list[str]:
+        """Descriptions of what restarts have not restored because the data had changed."""
+        return self._load.dropped
 
     # -- at the start ----------------------------------------------------------------------------
 
@@ -129,10 +139,11 @@ class ScriptFiles:
         if not self.is_rewound:
             self._leave_as_found(returns_aside=earlier is not None)
         if is_unused:
-            self._load.lost, self._at_risk = [], {}
+            self._load.lost, self._load.dropped, self._at_risk = [], [], {}
 
     def _continue(self, earlier: _Load, record: dict[str, Any]) -> None:
         self.lost.extend(earlier.lost)
+        self.dropped.extend(earlier.dropped)
         self._directory.scan()
         changes = listings.parse(record.get(_CHANGES, "{}"))
         if _OBSTACLE in record:
@@ -245,8 +256,8 @@ class ScriptFiles:
             present = self._directory.entries.get(name, REMOVED)
             is_log = name in self._directory.handles and present.size_bytes >= entry.size_bytes
             if not is_log and not listings.is_alike(present, entry):
-                loss = _describe_file(name)
-                self.lost.append(losses.describe_reload(loss) if self._has_other_data else loss)
+                reported = self.dropped if self._has_other_data else self.lost
+                reported.append(_describe_file(name))
 
     # -- around a message ------------------------------------------------------------------------
 
@@ -352,12 +363,17 @@ class ScriptFiles:
     def _read_load(self) -> _Load | None:
         try:
             fields = json.loads(self._load_file.read_bytes())
+            fields["dropped"] = [
+                part.removesuffix(_DROPPED) for part in fields["lost"] if part.endswith(_DROPPED)
+            ]
+            fields["lost"] = [part for part in fields["lost"] if not part.endswith(_DROPPED)]
             return _Load(**fields | {"listing": listings.parse(fields["listing"])})
         except (FileNotFoundError, ValueError, TypeError, KeyError):
             return None
 
     def _write_load(self) -> None:
         fields = vars(self._load) | {"listing": listings.dump(self._load.listing)}
+        fields["lost"] = [*self.lost, *(f"{part}{_DROPPED}" for part in fields.pop("dropped"))]
         durable.replace(self._load_file, json.dumps(fields).encode(), 0o600)
         self._older_record.unlink(missing_ok=True)
 

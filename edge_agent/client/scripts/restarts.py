@@ -6,7 +6,7 @@ from flwr.app import Context, Message
 
 from edge_agent.client import shutdown, startup
 from edge_agent.client.connection import link
-from edge_agent.client.scripts import environment, losses, rehearsal
+from edge_agent.client.scripts import environment, rehearsal
 from edge_agent.client.state import saved_generators
 from federation.api.statuses import ending_words
 from federation.telemetry import logs
@@ -31,7 +31,8 @@ def keep_state(
 
     def report() -> None:
         """Tell the aggregator after each message, because a restarted one has forgotten earlier reports."""
-        lost = {*script_files.lost, *script_environment.lost}
+        dropped = (*script_files.dropped, *script_environment.dropped)
+        lost = {*script_files.lost, *(f"{part}, because the data have changed" for part in dropped)}
         if names := ", ".join(sorted(lost - logged)):
             log.warning("not restored after the restart", reason=LogReason.NOT_RESTORED, name=names)
         doubts = script_variables.differing | ({"its open logs"} if script_files.has_restored else set())
@@ -39,7 +40,7 @@ def keep_state(
             log.info("script restarted", name=names, detail=ending_words.SCRIPT_RESTARTED)
         logged.update(lost, doubts)
         if lost:
-            exchange.report_lost_state(losses.has_lost_work(lost))
+            exchange.report_lost_state(has_lost_work=bool(script_files.lost))
         elif doubts:
             exchange.report_restarted_script()
         if script_files.obstacle:

@@ -35,7 +35,7 @@ import numpy as np
 from flwr.app import Array, ConfigRecord, Context, Message
 
 from edge_agent.client import shutdown
-from edge_agent.client.scripts import large_values, library_state, losses
+from edge_agent.client.scripts import large_values, library_state
 from edge_agent.client.state import module_variables, saved_state
 from federation.flower import object_state, outside_state
 from federation.telemetry import logs
@@ -284,7 +284,7 @@ class ScriptState:
             return Array(dtype, shape, serialization, record[str(number)])
 
         if record.get(_DATA_REVISION, 0) != self._data_revision:
-            self._report([losses.describe_reload("the script's variables")])
+            self._report(["the script's variables, because the data have changed"], is_lost_work=False)
             return
         try:
             variables = object_state.read(record[_STATE], self._origins, make_array)
@@ -303,9 +303,9 @@ class ScriptState:
             else:
                 self._changed.add(name)
 
-    def _report(self, names: list[str]) -> None:
+    def _report(self, names: list[str], *, is_lost_work: bool = True) -> None:
         self.is_incomplete = True
-        self.has_lost_work |= losses.has_lost_work(names)
+        self.has_lost_work |= is_lost_work
         log.warning("not restored after the restart", reason=LogReason.NOT_RESTORED, name=", ".join(names))
 
 

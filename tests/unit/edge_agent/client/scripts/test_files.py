@@ -504,7 +504,15 @@ def test_a_load_on_other_data_that_overwrites_a_changed_file_is_reported(tmp_pat
     script.start()
     script.train(1)
     script.start(data_revision=1)
-    assert script.files.lost == ["the file state/n.txt, because the data have changed"]
+    assert (script.files.lost, script.files.dropped) == ([], ["the file state/n.txt"])
+
+    # 0.13.0 stores the same, and ignores a listing with any other field.
+    (file,) = tmp_path.rglob("kept/script-files")
+    stored = json.loads(file.read_text())
+    assert stored.keys() == {"token", "data_revision", "listing", "first_names", "lost"}
+    assert stored["lost"] == ["the file state/n.txt, because the data have changed"]
+    script.start(data_revision=1)
+    assert (script.files.lost, script.files.dropped) == ([], ["the file state/n.txt"])
 
 
 @pytest.mark.parametrize("overwrites", [False, True])
