@@ -144,6 +144,7 @@ class MessageHandler:
             reply = flower_messages.to_wire(self._app.replace_unsendable(message, error), reply_id)
         if request is not None and is_rounded:
             reply = rounding.rounded(reply, request)
+        error_texts.classify(reply.header)
         reply.header.data_revision = self._data_revision
         reply.header.notices.extend(answer.notices)
         reply.request = request

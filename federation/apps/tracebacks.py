@@ -12,6 +12,7 @@ import dataclasses
 import functools
 import linecache
 import os
+import re
 import sys
 import tokenize
 import traceback
@@ -28,6 +29,9 @@ _EXCEPTION_LINES = 4
 _CODE_CHARACTERS = 160
 _STATEMENT_CHARACTERS = 400
 """Of the app's innermost frame. With more, a cluster's message would not fit into its status."""
+
+_NO_FUNCTION = re.compile(r"No (train|evaluate|query) function registered with name '\w+'")
+"""Flower's error for a message that a ClientApp does not implement."""
 
 
 @dataclasses.dataclass(frozen=True)
@@ -54,7 +58,7 @@ class AppCode:
                 return str(error)
         if isinstance(error, errors.ShareableError):
             return error.shared_text
-        if type(error) is ValueError and failures.NO_FUNCTION.fullmatch(str(error)):
+        if type(error) is ValueError and _NO_FUNCTION.fullmatch(str(error)):
             return str(error)
         if isinstance(error, ModuleNotFoundError) and error.name:
             return f"No module named {error.name!r}"

@@ -117,6 +117,8 @@ class FailedReply(Entry):
         default_factory=lambda fields: older_wording.withholds_cause(fields.get("reason", "")),
         exclude_if=operator.not_,
     )
+    lacks_evaluation: bool | None = pydantic.Field(default=None, exclude_if=lambda value: value is None)
+    """None up to 0.13.0, where only the reason says it."""
 
 
 class Outcome(Entry):
@@ -315,8 +317,10 @@ def verdict_of(verdict: events.Verdict) -> AcceptedReply | RefusedReply | Failed
             return AcceptedReply(examples=examples)
         case events.Refused(reason, message, array):
             return RefusedReply(reason=reason, message=message, array=array)
-        case events.Errored(code, reason, is_withheld):
-            return FailedReply(code=code, reason=reason, is_withheld=is_withheld)
+        case events.Errored(code, reason, is_withheld, lacks_evaluation):
+            return FailedReply(
+                code=code, reason=reason, is_withheld=is_withheld, lacks_evaluation=lacks_evaluation
+            )
 
 
 def event_of(verdict: AcceptedReply | RefusedReply | FailedReply) -> events.Verdict:
@@ -326,5 +330,7 @@ def event_of(verdict: AcceptedReply | RefusedReply | FailedReply) -> events.Verd
             return events.Accepted(verdict.examples)
         case RefusedReply():
             return events.Refused(verdict.reason, verdict.message, verdict.array)
-        case FailedReply():
-            return events.Errored(verdict.code, verdict.reason, verdict.is_withheld)
+        case FailedReply(lacks_evaluation=lacks_evaluation):
+            if lacks_evaluation is None:
+                lacks_evaluation = older_wording.lacks_evaluation(verdict.reason)
+            return events.Errored(verdict.code, verdict.reason, verdict.is_withheld, lacks_evaluation)

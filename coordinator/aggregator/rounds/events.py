@@ -65,6 +65,8 @@ class Errored:
     reason: str
     is_withheld: bool = False
     """A gate hides the cause, because it may depend on the data."""
+    lacks_evaluation: bool = False
+    """The app has no evaluation, so every run would get this error."""
 
 
 Verdict = Accepted | Refused | Errored

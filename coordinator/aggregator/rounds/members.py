@@ -13,7 +13,7 @@ from collections.abc import Collection
 
 from coordinator.aggregator.rounds import events, records, refusal_remedies, round_rules, sentences
 from federation.api.owner_rules import release
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import reasons
 
 _REMEDIES = {
     reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",
@@ -28,7 +28,7 @@ def is_excused(batch: records.BatchRecord, error: events.Errored) -> bool:
     The round of secure aggregation judges the errors of its steps itself, with `RepliesCollected`.
     """
     is_withheld = error.code == release.STOPPED_CODE
-    has_no_evaluation = is_withheld or failures.lacks_evaluation(error.reason)
+    has_no_evaluation = is_withheld or error.lacks_evaluation
     return batch.is_for_gates or (batch.kind is events.Kind.EVALUATE and has_no_evaluation)
 
 

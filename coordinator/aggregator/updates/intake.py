@@ -18,6 +18,7 @@ from flwr.app import Message
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.updates import drift, echoes, incoming, measurements, verification
+from federation.api.statuses import older_wording
 from federation.flower import host
 from federation.flower import messages as flower_messages
 from federation.wire import hanse_pb2 as pb
@@ -72,7 +73,7 @@ class Intake:
         verdict: events.Verdict
         if header.HasField("error"):
             header.error.reason = header.error.reason[: wire_limits.MAX_REASON_CHARACTERS]
-            verdict = events.Errored(header.error.code, header.error.reason, header.error.is_withheld)
+            verdict = _read_error(header.error)
         else:
             verdict = await self.verifier.check_values(sent, header, reply)
             # A confidential aggregator records neither whether an update is zero nor its drift. The hub could
@@ -120,3 +121,11 @@ class Intake:
         header.created_at, header.ttl_seconds = time.time(), max(sent.ttl_seconds, 1.0)
         header.message_type, header.group_id = sent.message_type, sent.group_id
         return flower_messages.to_flower(header, reply.open_array)
+
+
+def _read_error(error: pb.MessageError) -> events.Errored:
+    is_classified = error.HasField("lacks_evaluation")
+    lacks_evaluation = (
+        error.lacks_evaluation if is_classified else older_wording.lacks_evaluation(error.reason)
+    )
+    return events.Errored(error.code, error.reason, error.is_withheld, lacks_evaluation)

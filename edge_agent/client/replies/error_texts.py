@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Final
 
 from flwr.app import ConfigRecord, Context, Error, Message, RecordDict
@@ -25,6 +26,21 @@ _STATUSES_OF_FLOWER: Final = frozenset(
         for name in ("fit", "evaluate", "get_parameters", "get_properties")
     }
 )
+
+_NO_EVALUATION: Final = re.compile(
+    r"<class 'ValueError'>:<'No evaluate function registered with name '\w+''>"
+    r"|Client does not implement `evaluate`"
+)
+"""Flower has no type for an app without an evaluation, but only one sentence in each of its APIs."""
+
+
+def classify(header: pb.MessageHeader) -> None:
+    """Set the fields on which the aggregator acts, if the reply is an error.
+
+    They follow from the text that leaves, so they reveal nothing about a text that stays.
+    """
+    if header.HasField("error"):
+        header.error.lacks_evaluation = bool(_NO_EVALUATION.fullmatch(header.error.reason))
 
 
 def withhold_returned(app: shutdown.App, substitute: str) -> shutdown.App:
@@ -75,8 +91,10 @@ def withhold_saved(reply: codec.OutgoingMessage, substitute: str) -> codec.Outgo
         return reply
     header = pb.MessageHeader()
     header.CopyFrom(reply.header)
-    if header.HasField("error") and substitute not in header.error.reason:
+    may_leave = substitute in header.error.reason or _NO_EVALUATION.fullmatch(header.error.reason)
+    if header.HasField("error") and not may_leave:
         header.error.reason = f"the ClientApp failed before its client restarted {substitute}"
+        classify(header)
     for record in header.records:
         for named in record.config.entries if record.name in older_clients.STATUS_RECORDS else ():
             if named.name == "message" and named.value.text not in _STATUSES_OF_FLOWER:

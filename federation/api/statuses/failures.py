@@ -31,9 +31,6 @@ ERROR_CHARACTERS = 400
 UNDECLARED_RECORD_CODE = 0x53454E44
 """The code of the error that replaces a reply with an undeclared record, and ends the training."""
 
-NO_FUNCTION = re.compile(r"No (train|evaluate|query) function registered with name '\w+'")
-"""Flower's error for a message that a ClientApp does not implement."""
-
 MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,
@@ -197,9 +194,3 @@ def of_aggregator(reason: str, text: str) -> Cause | None:
 def without_frames(text: str) -> str:
     """Return a message without the indented lines of its traceback."""
     return "\n".join(line for line in text.split("\n") if not line.startswith("  "))
-
-
-def lacks_evaluation(error: str) -> bool:
-    """Whether an error reply only says that the app has no evaluation, in either API of Flower."""
-    no_function = NO_FUNCTION.search(error)
-    return no_function[1] == "evaluate" if no_function else "does not implement `evaluate`" in error

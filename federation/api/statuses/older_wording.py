@@ -30,6 +30,11 @@ def withholds_cause(error: str) -> bool:
     )
 
 
+def lacks_evaluation(error: str) -> bool:
+    """Whether an error reply means `lacks_evaluation`, which 0.13.0 neither sends nor stores."""
+    return "No evaluate function registered with name" in error or "does not implement `evaluate`" in error
+
+
 def mentions_noise(message: str) -> bool:
     """Whether a training's last message says that gates have added noise. 0.8.0 has no `status.privacy`."""
     return "is private, so the change of each copy or person is clipped" in message

@@ -122,7 +122,9 @@ async def in_connections(edge: FilteredEdge, secret: str) -> None:
 
 
 async def in_error(edge: FilteredEdge, secret: str) -> None:
-    error = pb.MessageError(code=len(secret), reason=secret, has_reason=True)
+    error = pb.MessageError(
+        code=len(secret), reason=secret, has_reason=True, lacks_evaluation=secret == SECRETS[0]
+    )
     await edge.client.send(codec.OutgoingMessage(pb.MessageHeader(message_id="m1.reply", error=error), {}))
 
 

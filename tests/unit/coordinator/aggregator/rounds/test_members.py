@@ -131,8 +131,7 @@ def test_an_edit_lets_the_open_round_go_on(edit) -> None:
 @pytest.mark.parametrize(
     "error",
     [
-        events.Errored(2, "<class 'ValueError'>:<'No evaluate function registered with name 'default''>"),
-        events.Errored(2, "Client does not implement `evaluate`"),
+        events.Errored(2, "any text", lacks_evaluation=True),
         events.Errored(release.STOPPED_CODE, "the gate stopped the reply"),
     ],
 )

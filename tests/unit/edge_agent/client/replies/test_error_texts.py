@@ -17,6 +17,7 @@ from federation import tables
 from federation.apps import tracebacks
 from federation.flower import host
 from federation.flower import messages as flower_messages
+from federation.wire.encoding import codec
 from tests.fakes import exchange as fakes
 
 process = fakes.process
@@ -122,6 +123,58 @@ def test_flowers_own_sentence_about_a_missing_method_leaves() -> None:
     sentence = "Client does not implement `evaluate`"
     answered = answer(lambda message: Message(Error(0, sentence), reply_to=message))
     assert answered.reply.error.reason == sentence
+
+
+NO_FUNCTION = "No evaluate function registered with name 'default'"
+
+
+def raise_error(error: Exception) -> Callable[[Message], object]:
+    def app(_: Message) -> None:
+        raise error
+
+    return app
+
+
+def send(app: Callable[[Message], object], substitute: str = SUBSTITUTE) -> codec.OutgoingMessage:
+    reply = flower_messages.to_wire(answer(app, substitute).reply)
+    error_texts.classify(reply.header)
+    return reply
+
+
+@pytest.mark.parametrize("substitute", [SUBSTITUTE, ""])
+@pytest.mark.parametrize(
+    ("app", "lacks_evaluation"),
+    [
+        (raise_error(ValueError(NO_FUNCTION)), True),
+        (lambda message: Message(Error(2, "Client does not implement `evaluate`"), reply_to=message), True),
+        (lambda message: Message(Error(2, "Client does not implement `fit`"), reply_to=message), False),
+        (raise_error(ValueError(NO_FUNCTION.replace("evaluate", "train"))), False),
+        (raise_error(ValueError(f"{NO_FUNCTION} for {CELL}")), False),
+        (raise_error(TypeError("the model does not implement `evaluate`")), False),
+    ],
+)
+def test_only_flowers_sentences_mean_that_an_app_has_no_evaluation(app, lacks_evaluation, substitute) -> None:
+    assert send(app, substitute).header.error.lacks_evaluation is lacks_evaluation
+
+
+@pytest.mark.promise("The text of an app's exception stays at the edge")
+@pytest.mark.parametrize("is_saved", [False, True])
+def test_the_fields_of_an_error_do_not_depend_on_a_text_that_stays(is_saved: bool) -> None:
+    errors = []
+    for text in (CELL, NO_FUNCTION, "Client does not implement `evaluate`"):
+        reply = send(raise_error(RuntimeError(text)), "" if is_saved else SUBSTITUTE)
+        errors.append(error_texts.withhold_saved(reply, SUBSTITUTE).header.error.SerializeToString())
+    assert len(set(errors)) == 1
+
+
+def test_a_saved_reply_still_says_that_the_app_has_no_evaluation() -> None:
+    saved = send(raise_error(ValueError(NO_FUNCTION)))
+    error = error_texts.withhold_saved(saved, SUBSTITUTE).header.error
+    assert error.lacks_evaluation and NO_FUNCTION in error.reason
+
+
+def test_a_reply_with_content_gets_no_fields_of_an_error() -> None:
+    assert not send(lambda message: Message(RecordDict(), reply_to=message)).header.HasField("error")
 
 
 def test_an_answer_that_is_no_message_is_named() -> None:
