@@ -12,7 +12,7 @@ from coordinator.aggregator.serverapp import loading, observer
 from coordinator.models import divergence
 from federation.api import sentences
 from federation.api.owner_rules import release_words
-from federation.api.statuses import ending_words, failures, reasons
+from federation.api.statuses import ending_words, failure_text, failures, reasons
 from federation.api.statuses.reasons import UpdateViolation
 from federation.api.statuses.training_ending import EndingNotice, NoticeReason, build_notice
 from federation.apps import tracebacks
@@ -149,17 +149,17 @@ class Endings:
         causes = self._progress.list_app_failures() if reason in failures.MISSING_REPLIES else []
         errors = tuple(cause.line() for cause in causes[:MAXIMUM_CAUSES])
         raised = (
-            error for cause in causes for text in cause.errors for error in failures.exceptions_in(text)
+            error for cause in causes for text in cause.errors for error in failure_text.exceptions_in(text)
         )
         remedy = host.advise_upgrade(self._app_code.directory, *raised) or remedy
         return final_report.build(reason, message, errors, remedy=remedy)
 
     def describe_app_failure(self, reason: str, action: str, error: BaseException) -> final_report.Finished:
         traceback = self._app_code.traceback(error)
-        frames = failures.app_frames("\n".join(traceback))
-        location = f" ({frames[-1].location})" if frames else ""
+        location = self._app_code.locate(error)
+        clause = f"{action} ({location})" if location else action
         remedy = host.advise_upgrade(self._app_code.directory, error) or "correct the app"
-        return final_report.build(reason, f"The ServerApp {action}{location}", traceback, remedy=remedy)
+        return final_report.build(reason, f"The ServerApp {clause}", traceback, remedy=remedy)
 
 
 def _build_not_finite_notice(clusters: list[str]) -> EndingNotice:

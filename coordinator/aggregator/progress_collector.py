@@ -17,7 +17,7 @@ from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions, round_rules
 from federation.api import training as training_api
 from federation.api.owner_rules import release
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, failures, reasons
 from federation.models import app_metrics, cards
 from federation.telemetry import logs
 from federation.wire.bandwidth import rates
@@ -98,7 +98,7 @@ class _Cluster:
             and not is_resolved
         ):
             return
-        self.reason, self.message = reason, failures.fitted(message, MAXIMUM_TEXT_CHARACTERS)
+        self.reason, self.message = reason, failure_text.fitted(message, MAXIMUM_TEXT_CHARACTERS)
         self.reason_phase = phase if reason in _LASTING else None
         self.next_step = next_step
 
@@ -108,7 +108,7 @@ class _Cluster:
             return self.message
         error, separator, traceback = self.message.partition("\n")
         text = f"{error.rstrip('.')}; {self.next_step}{separator}{traceback}"
-        return failures.fitted(text, MAXIMUM_TEXT_CHARACTERS)
+        return failure_text.fitted(text, MAXIMUM_TEXT_CHARACTERS)
 
 
 class Collector:
@@ -164,7 +164,9 @@ class Collector:
         """
         message = report.message
         if report.reason == reasons.ClusterReason.CLIENT_APP_FAILED:
-            message = failures.message(message[:MAXIMUM_TEXT_CHARACTERS], self._pop_traceback(report.cluster))
+            message = failure_text.message(
+                message[:MAXIMUM_TEXT_CHARACTERS], self._pop_traceback(report.cluster)
+            )
             report = dataclasses.replace(report, message=message.partition("\n")[0])
         self.recorder.reported(report)
         with self._lock:
@@ -329,7 +331,7 @@ class Collector:
     def list_app_failures(self) -> list[failures.Cause]:
         """Return the errors of ClientApps that no later reply has made good."""
         with self._lock:
-            return failures.of_clusters(
+            return failure_text.of_clusters(
                 training_api.ClusterStatus(
                     name=name, state=reasons.ClusterState.FAILED, reason=entry.reason, message=entry.message
                 )

@@ -12,7 +12,7 @@ from typing import Any
 from federation.api import meta
 from federation.api import training as training_api
 from federation.api.fields import metric_directions
-from federation.api.statuses import failures, reasons, training_ending
+from federation.api.statuses import failure_text, reasons, training_ending
 from federation.models import app_metrics
 
 Status = training_api.FederatedTrainingStatus
@@ -70,7 +70,7 @@ def message_with_errors(status: Status) -> str:
     """Return `message`, and in the same line the exceptions that have ended the training."""
     failed = status.condition(Condition.FAILED)
     if failed.reason in ("ServerAppFailed", "ClientAppFailed"):
-        return failures.without_frames(failed.message).replace("\n", " ")
+        return failure_text.without_frames(failed.message).replace("\n", " ")
     return message(status)
 
 

@@ -13,7 +13,6 @@ import sys
 from flwr.clientapp import ClientApp
 
 from edge_agent.client import config as client_config
-from federation.api.statuses import failures
 from federation.apps import bundle, data_links, declared_records, environment, owner_settings, tracebacks
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
@@ -167,8 +166,8 @@ def describe_error(config: client_config.ClientConfig, error: Exception) -> str:
     if app_code.substitute and isinstance(error, host.AppNotLoadable) and cause is not None:
         type_name = "" if isinstance(cause, app_errors.ShareableError) else f"{type(cause).__name__}: "
         text = f"{error.problem}: {type_name}{app_code.describe(cause)}"
-    frames = failures.app_frames("\n".join(app_code.traceback(cause or error)))
-    description = f"{text} ({frames[-1].location})" if frames else text
+    location = app_code.locate(cause or error)
+    description = f"{text} ({location})" if location else text
     upgrade = host.advise_upgrade(locate_directory(config), error.__cause__ or error)
     return f"{description}; {upgrade}" if upgrade else description
 

@@ -95,6 +95,15 @@ class AppCode:
         The lines leave an edge. They have no values of variables, and no text of an exception that the app
         has replaced with another one.
         """
+        lines = [line for frame in self._select_frames(error) for line in frame.lines()]
+        return (*lines, *_exception_lines(f"{type(error).__name__}: {self.describe(error).strip()}"))
+
+    def locate(self, error: BaseException) -> str:
+        """Return the innermost line of the app in an exception's traceback; empty if there is none."""
+        frames = [frame for frame in self._select_frames(error) if frame.is_of_app]
+        return frames[-1].location if frames else ""
+
+    def _select_frames(self, error: BaseException) -> list[failures.Frame]:
         places = [
             (frame.f_code.co_filename, line, frame.f_code.co_name)
             for frame, line in traceback.walk_tb(error.__traceback__)
@@ -111,8 +120,7 @@ class AppCode:
                 frames[position] = dataclasses.replace(frames[position], code=code)
         if frames and not frames[-1].is_of_app:
             positions.append(len(frames) - 1)
-        lines = [line for position in positions for line in frames[position].lines()]
-        return (*lines, *_exception_lines(f"{type(error).__name__}: {self.describe(error).strip()}"))
+        return [frames[position] for position in positions]
 
     def _frame(self, filename: str, line: int, function: str) -> failures.Frame:
         code = sentences.bounded(linecache.getline(filename, line).strip(), _CODE_CHARACTERS)

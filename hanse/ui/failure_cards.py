@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from federation.api import sentences
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, failures, reasons
 from federation.api.training import ClusterStatus
 from federation.models import round_history
 from hanse.common.display import failure_report
@@ -143,7 +143,7 @@ def _add_history(cards: list[_Card], members: Sequence[ClusterStatus], missed: I
         entry = ClusterStatus(
             name=cluster, state=reasons.ClusterState.FAILED, reason=outcome, message=message
         )
-        (cause,) = failures.of_clusters([entry])
+        (cause,) = failure_text.of_clusters([entry])
         member = lasting.get((cluster, outcome))
         card = _find_card(cards, cause)
         if card is None and member is not None and member.round in rounds:
@@ -188,7 +188,8 @@ def _is_same(left: failures.Cause, right: failures.Cause) -> bool:
 
 def _merge(target: failures.Cause, other: failures.Cause) -> failures.Cause:
     target.location = target.location or other.location
-    target.details = target.details or other.details
+    if not target.details:
+        target.details, target.frames = other.details, other.frames
     for error, clusters in other.errors.items():
         text = next((known for known in target.errors if _bare(known) == _bare(error)), error)
         target.errors.setdefault(text, []).extend(clusters)
@@ -244,9 +245,7 @@ def _document(card: _Card, next_step: str) -> dict[str, Any]:
         "rounds": sorted(card.rounds),
         "errors": list(filter(None, cause.error_lines())),
         "location": cause.location,
-        "frames": [
-            {"location": frame.location, "code": frame.code} for frame in failures.app_frames(cause.details)
-        ],
+        "frames": [{"location": frame.location, "code": frame.code} for frame in cause.frames],
         "details": cause.details,
         "hasPassed": card.has_passed,
         "consequence": card.consequence,

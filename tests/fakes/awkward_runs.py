@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from federation.api.statuses import ending_words, failures
+from federation.api.statuses import ending_words, failure_text
 from hanse.results import live_status, outcomes
 from tests.fakes import histories
 
@@ -19,7 +19,11 @@ CODE = "rows = read_table(directory / name)"
 def write(parent: Path) -> dict[str, Path]:
     """Write three runs, and return their directories by phase."""
     traceback = ['  File "ward/task.py", line 9, in load', f"    {CODE}", ERROR]
-    failed = {"state": "Failed", "reason": "ClientAppFailed", "message": failures.message(ERROR, traceback)}
+    failed = {
+        "state": "Failed",
+        "reason": "ClientAppFailed",
+        "message": failure_text.message(ERROR, traceback),
+    }
     waiting = {
         "state": "Waiting",
         "reason": "ApprovalNeeded",

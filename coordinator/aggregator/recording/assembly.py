@@ -18,7 +18,7 @@ from coordinator.aggregator.rounds import instructions
 from coordinator.aggregator.updates import drift, measurements
 from federation.api import error_codes
 from federation.api.owner_rules import release, release_words
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, reasons
 from federation.models import app_metrics, metric_noise, round_history
 from federation.wire import hanse_pb2 as pb
 
@@ -348,7 +348,9 @@ class Assembler:
                 # Flower's errors and stored journals have only text. It begins with the reason of a removal.
                 word, _, detail = text.partition(": ")
                 return (word, detail) if word in _REASONS else (reasons.ClusterReason.LINK_LOST.value, text)
-        return reasons.ClusterReason.CLIENT_APP_FAILED.value, failures.message(f"error {error.code}: {text}")
+        return reasons.ClusterReason.CLIENT_APP_FAILED.value, failure_text.message(
+            f"error {error.code}: {text}"
+        )
 
 
 def _read_noise(header: pb.MessageHeader) -> dict[str, metric_noise.Scale] | None:

@@ -26,7 +26,7 @@ from coordinator.operator.planning import (
 from federation.api import meta, sentences
 from federation.api import training as training_api
 from federation.api.fields import noiseless_fields
-from federation.api.statuses import conditions, ending_words, failures, reasons, training_ending
+from federation.api.statuses import conditions, ending_words, failure_text, reasons, training_ending
 from federation.policy import rule_losses
 
 Condition = reasons.TrainingCondition
@@ -598,7 +598,7 @@ def _listed(members: Sequence[selection.Membership]) -> Sequence[selection.Membe
 
 def _each_traceback_once(entries: list[training_api.ClusterStatus]) -> tuple[training_api.ClusterStatus, ...]:
     """Return the entries of clusters. Of those whose apps fail alike, only the first has the traceback."""
-    causes = failures.of_clusters(
+    causes = failure_text.of_clusters(
         entry
         for entry in entries
         if entry.reason == reasons.ClusterReason.CLIENT_APP_FAILED and "\n" in (entry.message or "")
@@ -615,7 +615,7 @@ def _each_traceback_once(entries: list[training_api.ClusterStatus]) -> tuple[tra
 def _first_line(message: str) -> str:
     """Return a failed app's error with its location, which may be only in the traceback."""
     error, *traceback = message.split("\n")
-    return sentences.sentence(failures.message(error, traceback).partition("\n")[0])
+    return sentences.sentence(failure_text.message(error, traceback).partition("\n")[0])
 
 
 def _cluster(
@@ -646,7 +646,7 @@ def _cluster(
     if state is State.FAILED and report is not None and report.log_tail:
         message = "\n".join((message, *report.log_tail))
     if message:
-        message = failures.fitted(message, _CLUSTER_MESSAGE_CHARACTERS)
+        message = failure_text.fitted(message, _CLUSTER_MESSAGE_CHARACTERS)
         message = sentences.bounded_bytes(message, _CLUSTER_MESSAGES_BYTES // len(plan.members))
     last_round, examples, updated_at = before.round, before.examples, before.last_update_at
     bytes_up, bytes_down, transfer = before.bytes_up, before.bytes_down, None

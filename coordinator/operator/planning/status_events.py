@@ -9,7 +9,7 @@ import dataclasses
 from collections.abc import Mapping
 
 from coordinator.models import training_status
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, failures, reasons
 from federation.api.training import ClusterStatus
 
 Event = reasons.TrainingEvent
@@ -81,7 +81,7 @@ def between(before: Status, now: Status) -> tuple[Record, ...]:
         is_fault = now.phase == Phase.FAILED or (
             is_blocked and why.reason != reasons.TrainingReason.WAITING_FOR_QUOTA
         )
-        events.append(Record(why.reason, failures.without_frames(why.message), is_fault))
+        events.append(Record(why.reason, failure_text.without_frames(why.message), is_fault))
     elif now.phase == Phase.RUNNING and (quorum := _of_quorum(before, now)):
         events.append(quorum)
     return tuple(events)
@@ -107,7 +107,7 @@ def _of_client_apps(entries_before: Mapping[str, ClusterStatus], now: Status) ->
     """Return one Event for each new error of ClientApps, unless the Event of the training's end has them."""
     if now.phase == Phase.FAILED and training_status.explanation(now).reason in failures.MISSING_REPLIES:
         return []
-    causes = failures.of_clusters(
+    causes = failure_text.of_clusters(
         entry
         for entry in now.clusters
         if _app_failed(entry) and not _app_failed(entries_before.get(entry.name))

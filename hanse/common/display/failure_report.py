@@ -8,7 +8,7 @@ from pathlib import PurePath
 from typing import Any
 
 from federation.api import sentences
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, failures, reasons
 from federation.api.text import untrusted_text
 from federation.api.training import ClusterStatus, FederatedTrainingStatus
 from federation.models import round_history
@@ -39,14 +39,15 @@ def causes(reason: str, message: str, clusters: Entries) -> list[failures.Cause]
 
     reason, message: how the training ended.
     """
-    all_causes = failures.of_clusters(filter(has_failed, clusters))
+    all_causes = failure_text.of_clusters(filter(has_failed, clusters))
     is_repeated = any(cause.line() in message for cause in all_causes) or (
         reason in failures.MISSING_REPLIES and bool(all_causes)
     )
-    if not is_repeated and (at_hub := failures.of_aggregator(reason, message)) is not None:
+    if not is_repeated and (at_hub := failure_text.of_aggregator(reason, message)) is not None:
         all_causes.append(at_hub)
     for cause in all_causes:
         cause.details = "\n".join(map(log_lines.readable, cause.details.split("\n")))
+        cause.frames = failure_text.read_frames(cause.details)  # so they have no control characters either
     return all_causes
 
 
@@ -99,7 +100,7 @@ def earlier_errors(history: Iterable[str], current_causes: Sequence[failures.Cau
             for cluster, reply in phase.clusters.items()
             if reply.outcome == reason and cluster not in explained
         }
-        for cause in failures.of_clusters(
+        for cause in failure_text.of_clusters(
             ClusterStatus(name=cluster, state=reasons.ClusterState.FAILED, reason=reason, message=message)
             for cluster, message in messages.items()
         ):
@@ -136,9 +137,9 @@ def app_directory(training: Mapping[str, Any]) -> str:
 
 def in_one_line(message: str, clusters: Entries) -> str:
     """Return why a training with an app of Hanse has failed. Its code is not the user's to correct."""
-    sentence, _, errors = failures.without_frames(message).partition("\n")
+    sentence, _, errors = failure_text.without_frames(message).partition("\n")
     parts = [errors.replace("\n", " ") or sentence]
-    for cause in failures.of_clusters(cluster for cluster in clusters if cluster.reason):
+    for cause in failure_text.of_clusters(cluster for cluster in clusters if cluster.reason):
         parts += [
             f"{sentences.listed(names)}: {error}"
             for error, names in cause.errors.items()
@@ -157,8 +158,8 @@ def lines(all_causes: Sequence[failures.Cause], directory: str = "") -> Iterator
 
 def _paragraph(cause: failures.Cause, directory: str) -> Iterator[str]:
     errors = [f"  {error}" for error in cause.error_lines() if error]
-    if frames := failures.app_frames(cause.details) if cause.location and errors else []:
-        for frame in frames:
+    if cause.frames and cause.location and errors:
+        for frame in cause.frames:
             yield from dataclasses.replace(frame, file=str(PurePath(directory, frame.file))).lines()
         yield from errors
         return

@@ -16,7 +16,7 @@ from rich.text import Text
 
 from coordinator.models import training_status
 from federation.api import sentences
-from federation.api.statuses import failures
+from federation.api.statuses import failure_text
 from federation.api.statuses.reasons import ClusterState, TrainingPhase
 from federation.api.training import ClusterStatus, ClusterTransfer
 from federation.models import app_metrics
@@ -88,7 +88,7 @@ class _Picture:
             return  # the summary follows, with the whole messages
         room -= len(clusters)
         transfers = [(cluster.name, cluster.transfer) for cluster in clusters if cluster.transfer]
-        for cause in failures.of_clusters(sorted(clusters, key=_urgency)):
+        for cause in failure_text.of_clusters(sorted(clusters, key=_urgency)):
             if cause.reason and len(cause.location) + max(map(len, cause.errors)) > why_width:
                 lines = Text(cause.line(), style="dim").wrap(console, width)
                 if len(lines) <= room:

@@ -7,7 +7,7 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from federation.api.statuses import failures, reasons
+from federation.api.statuses import failure_text, failures, reasons
 from federation.apps import bundle, config, errors
 from hanse.apps.checks import script_checks
 from hanse.results import outcomes
@@ -33,7 +33,7 @@ def find(plan: scenario.Scenario, outcome: outcomes.Outcome) -> str:
     failed = [cluster for cluster in outcome.cluster_statuses if cluster.reason]
     at_edges = "\n".join(cluster.message or "" for cluster in failed)
     errors_text = f"{at_edges}\n{outcome.message}"
-    app, raised = plan.app_directory, failures.exceptions_in(errors_text)
+    app, raised = plan.app_directory, failure_text.exceptions_in(errors_text)
     if app is None or not raised:
         return ""
     for cluster in failed:
@@ -48,7 +48,9 @@ def find(plan: scenario.Scenario, outcome: outcomes.Outcome) -> str:
         if about_file := bundle.about_file_in(errors_text, app):
             return about_file
         if _has_any(raised, _MISSING_PATH):
-            return _about_place(app, errors_text, has_failed_at_edges=bool(failures.exceptions_in(at_edges)))
+            return _about_place(
+                app, errors_text, has_failed_at_edges=bool(failure_text.exceptions_in(at_edges))
+            )
     return ""
 
 
@@ -59,7 +61,7 @@ def _has_any(raised: Sequence[failures.Raised], kinds: Sequence[failures.Raised]
 
 
 def _find_missing_module(message: str) -> str:
-    for error in failures.exceptions_in(message):
+    for error in failure_text.exceptions_in(message):
         if error.type_name == ModuleNotFoundError.__name__ and (name := _MODULE_NAME.search(error.text)):
             return name[1]
     return ""

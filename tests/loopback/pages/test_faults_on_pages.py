@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 from playwright.async_api import Browser, expect
 
-from federation.api.statuses import failures
+from federation.api.statuses import failure_text
 from federation.models import round_history
 from hanse.results import outcomes
 from hanse.ui import run_directories
@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.slow]
 
 ERROR = "KeyError: 'age'"
 TRACEBACK = ['  File "ward/task.py", line 9, in load', '    ages = table["age"]', ERROR]
-RAISED = {"reason": "ClientAppFailed", "message": failures.message(ERROR, TRACEBACK)}
+RAISED = {"reason": "ClientAppFailed", "message": failure_text.message(ERROR, TRACEBACK)}
 
 
 @pytest.fixture

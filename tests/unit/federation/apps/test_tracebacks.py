@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from federation.api.statuses import failures
+from federation.api.statuses import failure_text
 from federation.apps import tracebacks
 
 
@@ -17,6 +17,15 @@ def traceback_of(source: str, directory: Path) -> tuple[str, ...]:
     with pytest.raises((ValueError, SyntaxError, KeyError)) as raised:
         runpy.run_path(str(directory / "task.py"))
     return tracebacks.AppCode(directory).traceback(raised.value)
+
+
+def test_the_location_is_the_innermost_line_of_the_app(tmp_path: Path) -> None:
+    (tmp_path / "task.py").write_text("import json\ndef read():\n    json.loads('{')\nread()\n")
+    with pytest.raises(json.JSONDecodeError) as raised:
+        runpy.run_path(str(tmp_path / "task.py"))
+
+    assert tracebacks.AppCode(tmp_path).locate(raised.value) == "task.py:3"
+    assert tracebacks.AppCode(tmp_path / "other").locate(raised.value) == ""
 
 
 def test_it_has_the_apps_frames_and_the_frame_that_raised(tmp_path: Path) -> None:
@@ -36,7 +45,7 @@ def test_deep_calls_and_long_texts_keep_both_ends(tmp_path: Path) -> None:
     source = "def down(n):\n    if n:\n        down(n - 1)\n    raise ValueError('row\\n' * 999)\ndown(50)\n"
     lines = traceback_of(source, tmp_path)
 
-    assert [frame.line for frame in failures.app_frames("\n".join(lines))] == [5, 3, 3, 4]
+    assert [frame.line for frame in failure_text.read_frames("\n".join(lines))] == [5, 3, 3, 4]
     assert len(lines) <= tracebacks.MAXIMUM_LINES
 
 
@@ -61,6 +70,6 @@ def test_an_installed_app_is_its_package() -> None:
 def test_a_statement_of_several_lines_is_shown_whole(tmp_path: Path) -> None:
     source = "if True:\n  ages = dict(\n    # years\n    old={}['a#ge'],  # why\n    young=1\n  )\n"
 
-    (frame,) = failures.app_frames("\n".join(traceback_of(source, tmp_path)))
+    (frame,) = failure_text.read_frames("\n".join(traceback_of(source, tmp_path)))
 
     assert (frame.line, frame.code) == (4, "ages = dict(old={}['a#ge'], young=1)")

@@ -8,7 +8,7 @@ from typing import Any
 
 from rich.console import Console
 
-from federation.api.statuses import ending_words, failures
+from federation.api.statuses import ending_words, failure_text
 from federation.api.training import read_status
 from federation.models import round_history
 from hanse.common.display import failure_report, table, view
@@ -18,7 +18,7 @@ from hanse.simulation.local import checkpoints
 from tests.fakes import histories
 
 ERROR = "KeyError: 'age'"
-MESSAGE = failures.message(ERROR, ['  File "ward/task.py", line 9, in load', "    rows[column]", ERROR])
+MESSAGE = failure_text.message(ERROR, ['  File "ward/task.py", line 9, in load', "    rows[column]", ERROR])
 FAILED = [
     {"name": name, "state": "Failed", "reason": "ClientAppFailed", "message": MESSAGE}
     for name in ("bonn", "kiel")
@@ -37,6 +37,12 @@ def terminal(run: Path, stored: dict[str, Any]) -> str:
     view.Lines(console).status(status)
     summary.show(console, outcome, checkpoints.Request(directory=str(run)))
     return text.getvalue()
+
+
+def test_the_frames_of_a_cause_have_no_control_characters() -> None:
+    entry = FAILED[0] | {"message": MESSAGE.replace("rows[", "rows\x1b\u202e[")}
+    (cause,) = failure_report.causes_in(read_status({"clusters": [entry]}))
+    assert [(frame.location, frame.code) for frame in cause.frames] == [("ward/task.py:9", "rows[column]")]
 
 
 def test_a_failed_run_has_its_error_line_and_next_step_once(tmp_path: Path) -> None:
@@ -74,7 +80,9 @@ def test_an_app_of_hanse_fails_without_a_traceback() -> None:
 
 
 def test_the_headline_names_the_clients_error_and_not_its_consequence() -> None:
-    error = failures.message("KeyError: 'age'", ['  File "app/data.py", line 7, in load', "    row['age']"])
+    error = failure_text.message(
+        "KeyError: 'age'", ['  File "app/data.py", line 7, in load', "    row['age']"]
+    )
     cluster = {"name": "bern", "state": "Ready", "reason": "ClientAppFailed", "message": error}
     clusters = read_status({"clusters": [cluster]}).clusters
     ending = "The ServerApp raised ZeroDivisionError"
