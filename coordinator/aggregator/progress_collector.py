@@ -17,7 +17,7 @@ from coordinator.aggregator.recording import recorder
 from coordinator.aggregator.rounds import events, instructions, round_rules
 from federation.api import training as training_api
 from federation.api.owner_rules import release
-from federation.api.statuses import failure_text, failures, reasons
+from federation.api.statuses import cluster_reasons, failure_text, failures, reasons
 from federation.models import app_metrics, cards
 from federation.telemetry import logs
 from federation.wire.bandwidth import rates
@@ -31,29 +31,14 @@ MAXIMUM_LINE_CHARACTERS = 400
 LOG_LINES = 20
 """How many log lines are kept of each client: the end of a traceback and what led to it."""
 
-_LASTING = frozenset(
-    {
-        reasons.ClusterReason.UPDATE_REFUSED,
-        reasons.ClusterReason.REPLY_STOPPED,
-        reasons.ClusterReason.CLIENT_APP_FAILED,
-        reasons.ClusterReason.DEADLINE_EXCEEDED,
-        reasons.ClusterReason.ENOUGH_REPORTED,
-        reasons.ClusterReason.METRIC_MISSING,
-        reasons.ClusterReason.NOT_A_MEMBER,
-    }
-)
+_LASTING = cluster_reasons.FAILED_REPLIES | {
+    reasons.ClusterReason.ENOUGH_REPORTED,
+    reasons.ClusterReason.METRIC_MISSING,
+    reasons.ClusterReason.NOT_A_MEMBER,
+}
 """Faults in a cluster's reply that stay in the status until a reply in the same phase is accepted. A refused
 update is not made good by a successful evaluation.
 """
-
-
-_OF_UNUSED_UPDATES = frozenset(
-    {
-        reasons.ClusterReason.UPDATE_REFUSED,
-        reasons.ClusterReason.REPLY_STOPPED,
-        reasons.ClusterReason.CLIENT_APP_FAILED,
-    }
-)
 
 _TRAIN = instructions.Phase.TRAIN
 _OF_REPLIES = frozenset({_TRAIN, instructions.Phase.EVALUATE, instructions.Phase.QUERY})
@@ -177,7 +162,7 @@ class Collector:
             entry.round = report.round or entry.round
             reported, trains = report.state is reasons.ClusterState.REPORTED, self._reply_phase is _TRAIN
             is_replayed = reported and not self._reply_phase
-            if report.reason in _OF_UNUSED_UPDATES and (trains or is_replayed):
+            if report.reason in cluster_reasons.UNUSABLE_REPLIES and (trains or is_replayed):
                 self._updates.refused(report.cluster, report.round)
             elif reported and trains and not report.reason:
                 self._updates.accepted(report.cluster, report.round)

@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from coordinator.models.runs import Record
+from federation.api.statuses import cluster_reasons
 from federation.api.statuses.reasons import ClusterReason, ClusterState
 from federation.api.training import ClusterStatus
 from federation.models import round_history
@@ -16,14 +17,6 @@ _CONNECTED = frozenset(
 )
 _NO_FAILURES = frozenset(
     {"", round_history.REPORTED, ClusterReason.ENOUGH_REPORTED, ClusterReason.TRAINING_ENDED}
-)
-_FAILED_REPLIES = frozenset(
-    {
-        ClusterReason.CLIENT_APP_FAILED,
-        ClusterReason.DEADLINE_EXCEEDED,
-        ClusterReason.REPLY_STOPPED,
-        ClusterReason.UPDATE_REFUSED,
-    }
 )
 
 
@@ -59,7 +52,7 @@ def read_key(record: Record) -> Key:
     failed = {
         entry.name: _take_first_line(entry.message or entry.reason)
         for entry in record.training.clusters
-        if entry.reason in _FAILED_REPLIES
+        if entry.reason in cluster_reasons.FAILED_REPLIES
     }
     return Key(code, None, record.phase, None, failed)
 

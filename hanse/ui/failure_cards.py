@@ -12,17 +12,10 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from federation.api import sentences
-from federation.api.statuses import failure_text, failures, reasons
+from federation.api.statuses import cluster_reasons, failure_text, failures, reasons
 from federation.api.training import ClusterStatus
 from federation.models import round_history
 from hanse.common.display import failure_report
-
-FAILED_REPLIES: Final = (
-    reasons.ClusterReason.CLIENT_APP_FAILED,
-    reasons.ClusterReason.REPLY_STOPPED,
-    reasons.ClusterReason.UPDATE_REFUSED,
-)
-"""The outcomes in a history that are failures, also if the edge has recovered since."""
 
 MOST_PASSED: Final = 5
 """How many cards show failures that have passed. The page lists all of them by round."""
@@ -137,7 +130,7 @@ def _add_history(cards: list[_Card], members: Sequence[ClusterStatus], missed: I
     }
     rounds_by_reply: dict[tuple[str, str, str], set[int]] = {}
     for reply in missed:
-        if reply.outcome in FAILED_REPLIES or (reply.cluster, reply.outcome) in lasting:
+        if reply.outcome in cluster_reasons.UNUSABLE_REPLIES or (reply.cluster, reply.outcome) in lasting:
             rounds_by_reply.setdefault((reply.cluster, reply.outcome, reply.message), set()).add(reply.round)
     for (cluster, outcome, message), rounds in rounds_by_reply.items():
         entry = ClusterStatus(

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from coordinator.models.runs import Record
+from federation.api.statuses import cluster_reasons
 from federation.api.statuses.reasons import TrainingPhase
 from federation.models import round_history
 from hanse.common.display import log_lines
@@ -342,11 +343,11 @@ def _find_failed_clusters(directory: Path) -> tuple[str, ...]:
         content = (directory / round_history.FILE).read_bytes()
     except FileNotFoundError:
         return ()
-    if not any(outcome.encode() in content for outcome in failure_cards.FAILED_REPLIES):
+    if not any(outcome.encode() in content for outcome in cluster_reasons.UNUSABLE_REPLIES):
         return ()
     history = round_history.read(content.decode(errors="replace").split("\n"))
     missed = (reply for record in history for reply in failure_cards.list_missed(record))
-    return tuple({reply.cluster for reply in missed if reply.outcome in failure_cards.FAILED_REPLIES})
+    return tuple({reply.cluster for reply in missed if reply.outcome in cluster_reasons.UNUSABLE_REPLIES})
 
 
 @dataclasses.dataclass(frozen=True)

@@ -26,7 +26,14 @@ from coordinator.operator.planning import (
 from federation.api import meta, sentences
 from federation.api import training as training_api
 from federation.api.fields import noiseless_fields
-from federation.api.statuses import conditions, ending_words, failure_text, reasons, training_ending
+from federation.api.statuses import (
+    cluster_reasons,
+    conditions,
+    ending_words,
+    failure_text,
+    reasons,
+    training_ending,
+)
 from federation.policy import rule_losses
 
 Condition = reasons.TrainingCondition
@@ -628,7 +635,7 @@ def _cluster(
     if plan.stage is desired.Stage.ENDED and _took_part(membership, progress, before):
         # The problem with its last update stays visible after the end.
         reason = progress.reason if progress else ""
-        if plan.failure is not None and reason in _FATAL_REASONS:
+        if plan.failure is not None and reason in cluster_reasons.FAILED_REPLIES:
             state, otherwise = State.FAILED, ""
         elif before.last_update_at or (_contributed(progress) if progress else plan.failure is None):
             state, otherwise = State.COMPLETED, sentences.PARTICIPATED
@@ -691,16 +698,6 @@ def transferred(status: Status) -> dict[str, tuple[int, int]]:
         if entry.bytes_down is not None or entry.bytes_up is not None
     }
 
-
-_FATAL_REASONS = frozenset(
-    {
-        reasons.ClusterReason.CLIENT_APP_FAILED,
-        reasons.ClusterReason.UPDATE_REFUSED,
-        reasons.ClusterReason.REPLY_STOPPED,
-        reasons.ClusterReason.DEADLINE_EXCEEDED,
-    }
-)
-"""Reasons of a cluster's last reply that can end a training."""
 
 _UNASSIGNED_MESSAGES = {
     desired.Stage.SUSPENDED: "It is asked again when spec.suspend is false.",

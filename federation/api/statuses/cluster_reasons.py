@@ -191,3 +191,11 @@ CLIENT_EXITS: frozenset[str] = frozenset(
     }
 )
 """Why a client has ended unexpectedly. Its edge reports the reason until the next client has connected."""
+
+UNUSABLE_REPLIES: frozenset[str] = frozenset(
+    {ClusterReason.CLIENT_APP_FAILED, ClusterReason.REPLY_STOPPED, ClusterReason.UPDATE_REFUSED}
+)
+"""Why a reply that has arrived does not count."""
+
+FAILED_REPLIES: frozenset[str] = UNUSABLE_REPLIES | {ClusterReason.DEADLINE_EXCEEDED}
+"""Why a round has no reply of a cluster that it asked. These reasons can end a training."""
