@@ -37,6 +37,12 @@ class LoadedApp:
     lists_torch: bool
     """Whether PyTorch is a dependency of the app, even if only its ClientApp imports it."""
 
+    @property
+    def stated_rounds(self) -> int:
+        """The rounds in the manifest or the run config; 0 if neither has them."""
+        rounds = self.run_config.get("num-server-rounds") if self.total is None else self.total.rounds
+        return rounds if isinstance(rounds, int) else 0
+
 
 class AppLoader:
     """Loads the app of one training."""

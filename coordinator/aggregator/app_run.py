@@ -113,7 +113,11 @@ class AppRun:
             aggregation = self._choose_aggregation(app.server_app)
             only_evaluates = self._spec.strategy is not None and self._spec.strategy.replaces_server_app
             ending = endings.Endings(
-                self._progress, self.observer, self._app_code, only_evaluates=only_evaluates
+                self._progress,
+                self.observer,
+                self._app_code,
+                only_evaluates=only_evaluates,
+                stated_rounds=app.stated_rounds,
             )
             compaction = self._build_compaction(app.total)
             finished = ending.explain_updates(self._run_to_end(app, aggregation, compaction, ending))

@@ -32,9 +32,11 @@ class Endings:
         app_code: tracebacks.AppCode,
         *,
         only_evaluates: bool = False,
+        stated_rounds: int = 0,
     ) -> None:
+        """stated_rounds: those of the manifest or the run config, from which gates know the last round."""
         self._progress, self._observer, self._app_code = progress, training_observer, app_code
-        self._only_evaluates = only_evaluates
+        self._only_evaluates, self._stated_rounds = only_evaluates, stated_rounds
 
     def describe_return(self) -> final_report.Finished:
         """Return the end of a training whose app has returned."""
@@ -92,8 +94,8 @@ class Endings:
         if withholding := self._list_clusters_awaiting_the_last_round():
             yield build_notice(
                 f"At {sentences.listed(withholding, 3)}, the metrics that leave only in round "
-                f"{self._progress.total_rounds} were never released, because the training stopped early. To "
-                f"get them, train for {self._progress.current_round} rounds without stopping early."
+                f"{self._stated_rounds} were never released, because the training stopped early. To "
+                f"get them, train for {self._observer.kept[1] or last_round} rounds without stopping early."
             )
         if self._observer.first_model is not None and not self._observer.first_model.is_used:
             yield build_notice("spec.model.from had no effect, because the app sent no model.")
@@ -105,7 +107,7 @@ class Endings:
             yield build_notice(ending_words.SCRIPT_RESTARTED)
 
     def _list_clusters_awaiting_the_last_round(self) -> list[str]:
-        if self._progress.current_round >= self._progress.total_rounds:
+        if self._progress.current_round >= self._stated_rounds:
             return []
         notices = self._progress.recorder.gate_notices
         return sorted(name for name in notices if release_words.AWAITING_THE_LAST_ROUND & {*notices[name]})

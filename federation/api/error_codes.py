@@ -1,7 +1,7 @@
 """The codes of error replies, as ServerApps, journals and peers read them.
 
-The numbers are those of Flower's `ErrorCode`. Flower 1.43 removed 3, 4 and 8, because its SuperLink no longer
-creates error replies. Hanse still does, so that an app learns why a reply is missing.
+The numbers are Flower's. Flower 1.43 removed 3, 4 and 8, because its SuperLink no longer creates error
+replies. Hanse still does, so that an app learns why a reply is missing.
 """
 
 from typing import Final

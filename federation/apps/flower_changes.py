@@ -27,8 +27,12 @@ _CHANGES: Final = (
         "ClientApp (load it with strict=False), because Flower's clipping and noise refuse them",
     ),
     *(
-        Change(f"'{name}'", f"replace {name} with the number {number}, because Flower has removed that name")
+        Change(
+            f"{words} '{name}'",
+            f"replace {name} with the number {number}, because Flower has removed that name",
+        )
         for name, number in REMOVED_NUMBERS.items()
+        for words in ("cannot import name", "has no attribute")
     ),
 )
 

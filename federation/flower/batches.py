@@ -5,39 +5,45 @@ replies in their order of arrival, which decides the last bits of an average, an
 into an error reply. `BatchGrid.send_and_receive` sorts the replies, retries, and waits for such a node, so
 the helper is redirected there.
 
-An app may pass its own Grid around Hanse's, and Flower would call its `push_messages` and `pull_messages`.
-In that case the helper runs unchanged, but the inner push waits for the whole batch, so that the first pull
-returns all replies.
+An app may pass its own Grid around Hanse's, and then gets the same call. If that Grid has its code only in
+`push_messages` or `pull_messages`, each is called once instead: Hanse's Grid holds the pushed messages, and
+the pull sends them as one batch.
 """
 
 from __future__ import annotations
 
 import abc
+import contextlib
 import contextvars
 import dataclasses
 import functools
 import sys
-from collections.abc import Callable, Iterable
-from typing import Final
+from collections.abc import Callable, Iterable, Iterator
+from typing import Final, TypeVar
 
 from flwr.app import Message
 from flwr.serverapp import Grid
 from flwr.serverapp.strategy import Strategy
 
+from federation.flower import messages as flower_messages
+
 HELPER: Final = "send_and_receive"
 
 _Helper = Callable[[Grid, Iterable[Message], float], list[Message]]
+_Value = TypeVar("_Value")
 
 
 @dataclasses.dataclass
-class _HelperCall:
-    """A call of Flower's helper with an app's own Grid. replies: those that it has not pulled yet."""
+class _HeldBatch:
+    """The messages that an app's Grid has pushed for the helper, by the ids that it got for them."""
 
     timeout: float
-    replies: list[Message] = dataclasses.field(default_factory=list)
+    messages: dict[str, Message] = dataclasses.field(default_factory=dict)
 
 
-_helper_call: contextvars.ContextVar[_HelperCall | None] = contextvars.ContextVar("helper", default=None)
+_held_batch: contextvars.ContextVar[_HeldBatch | None] = contextvars.ContextVar("held", default=None)
+_sending_grid: contextvars.ContextVar[Grid | None] = contextvars.ContextVar("sending", default=None)
+"""The Grid whose `send_and_receive` is running for the helper. It may call the helper in turn."""
 
 
 class BatchGrid(Grid):
@@ -51,14 +57,13 @@ class BatchGrid(Grid):
 
     def push_messages(self, messages: Iterable[Message]) -> list[str]:
         """Send messages. `pull_messages` fetches their replies."""
-        if (call := _helper_call.get()) is None:
+        if (held := _held_batch.get()) is None:
             return self._push_without_waiting(messages)
-        batch = list(messages)
-        call.replies += self.send_and_receive(batch, timeout=call.timeout)
-        answered = {reply.metadata.reply_to_message_id for reply in call.replies}
-        # The helper does not wait for a message whose id is empty.
-        sent_ids = (message.metadata.message_id for message in batch)
-        return [message_id if message_id in answered else "" for message_id in sent_ids]
+        pushed = {f"held-{number}": message for number, message in enumerate(messages, len(held.messages))}
+        held.messages.update(pushed)
+        for message_id, message in pushed.items():
+            flower_messages.set_message_id(message, message_id)
+        return list(pushed)
 
     def pull_messages(
         self, reply_to_message_ids: Iterable[str] | None = None, *, message_ids: Iterable[str] | None = None
@@ -74,10 +79,33 @@ class BatchGrid(Grid):
         """
         if reply_to_message_ids is not None and message_ids is not None:
             raise TypeError("pass only one of reply_to_message_ids and message_ids")
-        if (call := _helper_call.get()) is None:
+        if (held := _held_batch.get()) is None:
             return self._pull_arrived(message_ids if reply_to_message_ids is None else reply_to_message_ids)
-        replies, call.replies = call.replies, []
+        batch, held.messages = held.messages, {}
+        replies = list(self.send_and_receive(batch.values(), timeout=held.timeout))
+        held_ids = {message.metadata.message_id: held_id for held_id, message in batch.items()}
+        for reply in replies:
+            flower_messages.set_answered(reply, held_ids[reply.metadata.reply_to_message_id])
         return replies
+
+
+def _exchange(grid: Grid, messages: list[Message], timeout: float) -> list[Message]:
+    own_methods = set(dir(type(grid)))  # without those that `__getattr__` passes on
+    only_pushes_or_pulls = HELPER not in own_methods and own_methods & {"push_messages", "pull_messages"}
+    if not only_pushes_or_pulls and grid is not _sending_grid.get():
+        with _setting(_sending_grid, grid), contextlib.suppress(NotImplementedError):
+            return list(grid.send_and_receive(messages, timeout=timeout))
+    with _setting(_held_batch, _HeldBatch(timeout)):
+        return list(grid.pull_messages(list(grid.push_messages(messages))))
+
+
+@contextlib.contextmanager
+def _setting(variable: contextvars.ContextVar[_Value], value: _Value) -> Iterator[None]:
+    token = variable.set(value)
+    try:
+        yield
+    finally:
+        variable.reset(token)
 
 
 def install() -> None:
@@ -91,15 +119,9 @@ def install() -> None:
 
     @functools.wraps(flowers)
     def send_and_receive(grid: Grid, messages: Iterable[Message], timeout: float) -> list[Message]:
-        # A thin wrapper that passes everything on with `__getattr__` can only mean its `send_and_receive`.
-        has_own_push_or_pull = hasattr(type(grid), "push_messages") or hasattr(type(grid), "pull_messages")
-        if isinstance(grid, BatchGrid) or not has_own_push_or_pull:
+        if isinstance(grid, BatchGrid):
             return list(grid.send_and_receive(messages, timeout=timeout))
-        token = _helper_call.set(_HelperCall(timeout))
-        try:
-            return flowers(grid, messages, timeout)
-        finally:
-            _helper_call.reset(token)
+        return _exchange(grid, list(messages), timeout)
 
     for name, module in list(sys.modules.items()):
         if name.startswith("flwr.") and vars(module).get(HELPER) is flowers:

@@ -192,12 +192,9 @@ def test_a_site_without_rows_has_the_weight_0(run: StrategyRun) -> None:
 def test_a_round_without_any_rows_changes_nothing(run: StrategyRun) -> None:
     """Flower's average would divide by zero; another division by zero is the app's own."""
     run.joined_by(geneva=adds(1, {"num-examples": 0}), zurich=adds(3, {"num-examples": 0}))
-    result = FedAvg().start(run.grid, start(), num_rounds=1)
-    assert (len(result.arrays), result.train_metrics_clientapp, result.evaluate_metrics_clientapp) == (
-        0,
-        {},
-        {},
-    )
+    result = FedAvg().start(run.grid, initial := start(), num_rounds=1)
+    assert result.arrays is initial
+    assert (result.train_metrics_clientapp, result.evaluate_metrics_clientapp) == ({}, {})
 
     def divide(*_: object) -> MetricRecord:
         return MetricRecord({"x": 1 / 0})

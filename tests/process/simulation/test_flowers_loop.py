@@ -26,7 +26,7 @@ class Wrapper:
         self.inner, self.get_node_ids = inner, inner.get_node_ids
 
     def push_messages(self, messages):
-        return self.inner.push_messages(messages)
+        return [self.inner.push_messages([message])[0] for message in messages]
 
     def pull_messages(self, ids):
         return self.inner.pull_messages(ids)
@@ -117,8 +117,7 @@ def test_an_early_stop_releases_no_late_metric_and_the_advised_rounds_do(tmp_pat
         f"edge-{number}": [federations.allow_all() | {"release": release | changes}]
         for number, changes in enumerate([{}, {"eachRoundMetrics": ["loss"]}, {"metrics": "EachRound"}])
     }
-    rounds = 'context.run_config["num-server-rounds"]'
-    main = f"average.start(grid, arrays, {rounds}, should_stop=lambda number, _: number == 2)"
+    main = "average.start(grid, arrays, 7, should_stop=lambda number, _: number == 2)"
     pyproject = federations.PYPROJECT + "num-server-rounds = 5\n"
     project = write(tmp_path, main, pyproject=pyproject, policies=policies)
 

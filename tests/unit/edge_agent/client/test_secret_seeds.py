@@ -87,7 +87,7 @@ def test_a_repeated_seed_does_not_repeat_flowers_noise(tmp_path: pathlib.Path) -
     with start(tmp_path):
         for update in updates:
             draw_with_python(1), draw_with_numpy(1)
-            randomness.differential_privacy.add_gaussian_noise_inplace([update], 1.0)
+            differential_privacy.add_gaussian_noise_inplace([update], 1.0)
     assert (updates[0] != updates[1]).all()
 
 

@@ -46,13 +46,30 @@ class OwnSend(Thin):
 class OwnPush(Thin):
     def push_messages(self, messages):
         self.calls.append("push")
-        return self.inner.push_messages(messages)
+        return [message_id for message in messages for message_id in self.inner.push_messages([message])]
 
 
 class OwnPull(Thin):
     def pull_messages(self, ids):
         self.calls.append("pull")
-        return self.inner.pull_messages(ids)
+        replies = self.inner.pull_messages(ids)
+        assert {reply.metadata.reply_to_message_id for reply in replies} <= set(ids)
+        return replies
+
+
+class OwnEverything(OwnSend, OwnPush, OwnPull):
+    pass
+
+
+class WithoutSend(OwnPush, OwnPull):
+    def send_and_receive(self, messages, *, timeout=None):
+        raise NotImplementedError
+
+
+class WithHelper(OwnPush, OwnPull):
+    def send_and_receive(self, messages, *, timeout=None):
+        self.calls.append("send")
+        return strategy_utils.send_and_receive(self, messages, timeout)
 
 
 def send(grid) -> list[int]:
@@ -62,7 +79,16 @@ def send(grid) -> list[int]:
 
 @pytest.mark.parametrize(("late", "answered"), [(0, NODES), (12, [11, 13])])
 @pytest.mark.parametrize(
-    ("kind", "calls"), [(Thin, []), (OwnSend, ["send"]), (OwnPush, ["push"]), (OwnPull, ["pull"])]
+    ("kind", "calls"),
+    [
+        (Thin, []),
+        (OwnSend, ["send"]),
+        (OwnPush, ["push"]),
+        (OwnPull, ["pull"]),
+        (OwnEverything, ["send"]),
+        (WithoutSend, ["push", "pull"]),
+        (WithHelper, ["send", "push", "pull"]),
+    ],
 )
 def test_an_apps_grid_is_called_once_and_the_replies_are_sorted(kind, calls, late, answered) -> None:
     wrapper = kind(Grid(late))
@@ -70,6 +96,14 @@ def test_an_apps_grid_is_called_once_and_the_replies_are_sorted(kind, calls, lat
     assert (wrapper.calls, wrapper.inner.timeouts) == (calls, [3600, 3600])
     with pytest.raises(NotImplementedError):  # the app's later pushes do not wait
         wrapper.inner.push_messages([])
+
+
+def test_a_reply_that_an_apps_grid_drops_is_not_awaited() -> None:
+    class Filter(Thin):
+        def pull_messages(self, ids):
+            return self.inner.pull_messages(ids)[1:]
+
+    assert send(Filter(Grid())) == NODES[1:]
 
 
 def test_pull_messages_refuses_both_names_of_its_parameter() -> None:

@@ -153,3 +153,7 @@ def test_a_constant_that_flower_has_removed_gets_its_value(code: str, number: in
 @pytest.mark.parametrize(("version", "is_refused"), [("1.42.0", True), ("1.45.2", True), ("1.46.0", False)])
 def test_adaptive_clipping_needs_the_flower_that_has_repaired_it(version: str, is_refused: bool) -> None:
     assert bool(flower_versions.refuse_adaptive_clipping(version)) == is_refused
+
+
+def test_a_missing_key_is_not_taken_for_a_removed_constant() -> None:
+    assert flower_versions.advise_upgrade("", "1.47.0", "KeyError", "'GRPC_MAX_MESSAGE_LENGTH'") == ""
