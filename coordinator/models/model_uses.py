@@ -9,6 +9,7 @@ from typing import Any, NamedTuple
 from coordinator.models.training_view import Training
 from federation.api import sentences
 from federation.api.statuses import conditions, reasons
+from federation.api.training import FirstModel, RetrainPolicy
 
 EVERY_VERSION = "*"
 _NAMED_EDGES = 5
@@ -54,21 +55,21 @@ def awaited_by(resource: Mapping[str, Any]) -> frozenset[Use]:
 
 def first_training(resource: Mapping[str, Any]) -> str | None:
     """Return the training of its namespace from whose model a FederatedTraining may yet start."""
-    return _first_model(Training(resource)).get("training")
+    return _first_model(Training(resource)).training
 
 
-def _first_model(training: Training) -> Mapping[str, str]:
+def _first_model(training: Training) -> FirstModel:
     """Return `spec.model.from`; empty if the training will not start again."""
     may_begin_again = training.may_retry and not training.current_round  # later it has its own copy
-    if training.has_ended and not may_begin_again and training.spec.get("retrainPolicy") != "OnChange":
-        return {}
-    return (training.spec.get("model") or {}).get("from") or {}
+    if training.has_ended and not may_begin_again and training.spec.retrain_policy != RetrainPolicy.ON_CHANGE:
+        return FirstModel()
+    return training.spec.model.first or FirstModel()
 
 
 def _of_training(training: Training) -> frozenset[Use]:
     urls = {
         f"the status of training {training.name} names it": training.model_uri or "",
-        f"training {training.name} starts from it": _first_model(training).get("url", ""),
+        f"training {training.name} starts from it": _first_model(training).url or "",
     }
     if (earlier_model := training.status.earlier_model) is not None and training.model is None:
         urls[f"training {training.name} keeps it if its retry fails"] = earlier_model.uri

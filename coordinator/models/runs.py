@@ -71,7 +71,7 @@ class Record:
         if recorded := self.report.get("divergence"):  # of a reader that has dropped the metrics
             return training_ending.EndingNotice.model_validate(recorded)
         ending = training_status.read_ending(self.training.status)
-        has_first_model = bool(self.training.spec.get("model", {}).get("from"))
+        has_first_model = self.training.spec.model.first is not None
         return divergence.read(ending) or divergence.find(self._entries, has_first_model=has_first_model)
 
     @property
@@ -162,8 +162,8 @@ class Record:
 
         A hub does not know the app's own defaults.
         """
-        fields = {key: value for key, value in self.training.spec.items() if key not in _NO_SETTINGS}
-        stated = dict(flat({**self.training.run_config, "spec": fields}))
+        fields = {key: value for key, value in self.training.stored_spec.items() if key not in _NO_SETTINGS}
+        stated = dict(flat({**self.training.spec.app.run_config, "spec": fields}))
         if not self.report:
             return stated
         configuration = self.report.get("configuration") or {}

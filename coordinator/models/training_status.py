@@ -11,7 +11,6 @@ from typing import Any
 
 from federation.api import meta
 from federation.api import training as training_api
-from federation.api.fields import metric_directions
 from federation.api.statuses import failure_text, reasons, training_ending
 from federation.models import app_metrics
 
@@ -129,18 +128,6 @@ def numbers(entry: training_api.MetricsEntry) -> dict[str, Any]:
 
 def phase_seconds(status: Status) -> dict[str, float]:
     return {name: number(seconds) for name, seconds in status.phase_seconds.items()}
-
-
-def deciding_metric(training: Mapping[str, Any]) -> str:
-    """Return spec.model.keep.metric of a FederatedTraining; empty if it keeps its last round."""
-    model = (training.get("spec") or {}).get("model") or {}
-    return str((model.get("keep") or {}).get("metric", ""))
-
-
-def direction(training: Mapping[str, Any], metric: str) -> metric_directions.Direction:
-    """Return which value of a metric is the best in a FederatedTraining."""
-    keep = ((training.get("spec") or {}).get("model") or {}).get("keep") or {}
-    return metric_directions.of(metric, str(keep.get("mode")) if keep.get("metric") == metric else None)
 
 
 def summary_metric(status: Status) -> str:

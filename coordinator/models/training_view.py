@@ -1,7 +1,7 @@
 """A typed view of a FederatedTraining as an API server or a simulation has stored it. Pure.
 
-The object may come from an older or a newer hub, and a training that has not begun has no status. So the
-view validates neither metadata nor spec, reads the status tolerantly, and has a value for each missing field.
+The object may come from an older or a newer hub, and a training that has not begun has no status, so the view
+reads spec and status tolerantly, and has a value for each missing field.
 """
 
 from __future__ import annotations
@@ -34,11 +34,11 @@ class Training:
 
     @property
     def name(self) -> str:
-        return str(self._field("metadata", "name") or "")
+        return str(self._metadata.get("name") or "")
 
     @property
     def namespace(self) -> str:
-        return str(self._field("metadata", "namespace") or "default")
+        return str(self._metadata.get("namespace") or "default")
 
     @property
     def full_name(self) -> str:
@@ -47,49 +47,50 @@ class Training:
 
     @property
     def uid(self) -> str:
-        return str(self._field("metadata", "uid") or "")
+        return str(self._metadata.get("uid") or "")
 
     @property
     def created_at(self) -> str | None:
         """RFC 3339, as all times here."""
-        return self._text("metadata", "creationTimestamp")
+        created_at = self._metadata.get("creationTimestamp")
+        return None if created_at is None else str(created_at)
 
     # ---- spec ----
 
+    @functools.cached_property
+    def spec(self) -> training_api.FederatedTrainingSpec:
+        """The fields that this release can read, and the defaults of the others."""
+        return training_api.read_partial_spec(self.stored_spec)
+
     @property
-    def spec(self) -> Fields:
-        return self._fields("spec")
+    def stored_spec(self) -> Fields:
+        """The spec with all its values, for code that copies or lists them, or that must not miss one."""
+        return self.resource.get("spec") or {}
 
     @property
     def dataset(self) -> str | None:
-        return self._text("spec", "dataset")
-
-    @property
-    def run_config(self) -> Fields:
-        """What the manifest sets. The app's own defaults are not here."""
-        return self._fields("spec", "app", "runConfig")
+        return self.spec.dataset or None
 
     @property
     def app_config_map(self) -> str | None:
         """The name of the ConfigMap with the packed app, if the app comes from one."""
-        return self._text("spec", "app", "source", "configMap", "name")
-
-    @property
-    def is_suspended(self) -> bool:
-        return bool(self._field("spec", "suspend"))
+        config_map = self.spec.app.source.config_map
+        return config_map.name if config_map else None
 
     @property
     def is_confidential(self) -> bool:
-        return bool(self._field("spec", "confidential"))
+        """It is also true for a kind of protection that only a newer release knows."""
+        return bool(self.stored_spec.get("confidential"))
 
     @property
     def deciding_metric(self) -> str:
         """spec.model.keep.metric; empty if the training keeps its last round."""
-        return training_status.deciding_metric(self.resource)
+        return self.spec.model.keep.metric if self.spec.model.keep else ""
 
     def direction(self, metric: str) -> metric_directions.Direction:
         """Return which value of a metric is the best in this training."""
-        return training_status.direction(self.resource, metric)
+        keep = self.spec.model.keep
+        return metric_directions.of(metric, keep.mode if keep and keep.metric == metric else None)
 
     # ---- status ----
 
@@ -101,15 +102,15 @@ class Training:
     def trains_again(self) -> bool:
         """Whether the spec starts another run or a retry, which the status does not show yet."""
         is_blocked = self.status.condition(training_status.Condition.BLOCKED).status == "True"
-        if self.may_retry and not is_blocked and self.spec.get("retry", 0) > (self.status.retry or 0):
+        if self.may_retry and not is_blocked and (self.spec.retry or 0) > (self.status.retry or 0):
             return True
-        is_observed = self.status.observed_generation == self._field("metadata", "generation")
-        return self._field("spec", "retrainPolicy") == "OnChange" and not is_observed
+        is_observed = self.status.observed_generation == self._metadata.get("generation")
+        return self.spec.retrain_policy is training_api.RetrainPolicy.ON_CHANGE and not is_observed
 
     @property
     def may_retry(self) -> bool:
         """Whether it has failed, and can continue in its round."""
-        return training_status.may_retry(self.status) and not self._field("spec", "stop")
+        return training_status.may_retry(self.status) and not self.spec.stop
 
     @property
     def phase(self) -> str:
@@ -170,18 +171,9 @@ class Training:
     def kept_round(self) -> int | None:
         return self.model.round if self.model else None
 
-    def _field(self, *path: str) -> Any:
-        value: Any = self.resource
-        for key in path:
-            value = (value or {}).get(key)
-        return value
-
-    def _fields(self, *path: str) -> Fields:
-        return self._field(*path) or {}
-
-    def _text(self, *path: str) -> str | None:
-        value = self._field(*path)
-        return None if value is None else str(value)
+    @property
+    def _metadata(self) -> Fields:
+        return self.resource.get("metadata") or {}
 
 
 def _time_text(moment: dt.datetime | None) -> str | None:

@@ -58,7 +58,7 @@ def description(run: Record) -> str:
 
 def model_settings(run: Record) -> dict[str, Any]:
     """Return spec.model by paths such as `model.keep.metric`, without what gives access to a store."""
-    return _public_settings(run.training.spec.get("model") or {}, "model")
+    return _public_settings(run.training.stored_spec.get("model") or {}, "model")
 
 
 def _public_settings(fields: Mapping[str, Any], prefix: str) -> dict[str, Any]:

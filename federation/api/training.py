@@ -1222,6 +1222,20 @@ def read_spec(stored: Mapping[str, Any]) -> tuple[FederatedTrainingSpec, tuple[s
     return spec, (*sorted(".".join(map(str, path)) for path in invalid), *also_invalid)
 
 
+def read_partial_spec(stored: object) -> FederatedTrainingSpec:
+    """Like `read_spec`, but it never fails, because the oldest simulations have not stored their spec.
+
+    A part that is missing a required field also counts as absent. An absent `app` or `dataset` is empty.
+    """
+    given = stored if isinstance(stored, Mapping) else {}
+    stand_ins = {"app": {"source": {}}, "dataset": "absent"}
+    try:
+        spec = FederatedTrainingSpec.model_validate({**stand_ins, **given}, extra="ignore")
+    except ValidationError as error:
+        return read_partial_spec(_without(given, {_path(given, fault["loc"]) for fault in error.errors()}))
+    return spec if "dataset" in given else spec.model_copy(update={"dataset": ""})
+
+
 def _path(value: Any, location: Sequence[str | int]) -> tuple[str | int, ...]:
     """Return the part of an error's location that leads to a value; the rest names types of a union."""
     for place, key in enumerate(location):

@@ -17,7 +17,7 @@ class WouldLoseRounds(Refused):
 async def stop(session: Session, name: str, *, may_lose_rounds: bool) -> Training:
     """Set `spec.stop`, and return the training as it was before. Raises: Refused, WouldLoseRounds."""
     training = await trainings.get(session, name)
-    if training.phase == TrainingPhase.STOPPED or training.spec.get("stop"):
+    if training.phase == TrainingPhase.STOPPED or training.spec.stop:
         return training
     if training.has_ended:  # the field would only prevent a retry
         raise Refused(f"{name} has already ended ({training.phase}), so there is nothing to stop")

@@ -12,7 +12,6 @@ from typing import Any
 from coordinator.models import last_copy, training_status
 from coordinator.models.training_view import KIND, Training
 from coordinator.operator.kube import round_history
-from federation.api import training as training_api
 from federation.api.statuses import ending_words, reasons
 from federation.api.statuses.reasons import TrainingPhase
 from federation.kube import errors, object_watch
@@ -185,13 +184,13 @@ async def retry(session: Session, training: str) -> Training:
     blocked = current.status.condition(reasons.TrainingCondition.BLOCKED)
     if blocked.reason == reasons.TrainingReason.ROUNDS_NOT_STORED:
         raise Refused(f"{training} has failed with another spec; undo the change, and repeat the command")
-    number = max(current.spec.get("retry", 0), (current.status.retry or 0) + 1)
+    number = max(current.spec.retry or 0, (current.status.retry or 0) + 1)
     change = {"spec": {"retry": number}}
     return Training(await session.api.patch(KIND, current.name, current.namespace, change))
 
 
 def _why_final(training: Training) -> str:
-    if training.spec.get("stop"):
+    if training.spec.stop:
         return "spec.stop is true"
     if training.is_confidential:
         return "a confidential training keeps no journal"
@@ -212,11 +211,10 @@ class Deletion:
         for training, packed_app in self.trainings:
             ends = "" if training.has_ended else "; its pods stop, and it cannot be resumed"
             yield f"  training {training.full_name} ({training.phase}{ends})"
-            spec = training_api.read_spec(training.spec)[0]
-            if last_copy.must_keep_journal(spec, training.status):
-                rounds = last_copy.list_unstored_rounds(spec, training.status)
+            if last_copy.must_keep_journal(training.spec, training.status):
+                rounds = last_copy.list_unstored_rounds(training.spec, training.status)
                 yield f"  its finished {last_copy.name_rounds(rounds)}, for which no model is stored"
-                if last_copy.stores_model_at_stop(spec, training.status):
+                if last_copy.stores_model_at_stop(training.spec, training.status):
                     stop = session.command("trainings", "stop", training.full_name)
                     yield f"    to store that model, first run `{stop}`"
             if packed_app:

@@ -15,10 +15,7 @@ import statistics
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-import pydantic
-
 from coordinator.models.training_view import Training
-from federation.api import training as training_api
 from federation.api.fields import client_settings, gpus
 from federation.api.statuses.reasons import ClusterState
 from federation.models import round_history
@@ -99,7 +96,7 @@ def summarize(training: Training, rounds: Iterable[RoundTimes]) -> dict[str, Any
     if straggler is not None and totals[straggler].delay_seconds <= STRAGGLER_SHARE * seconds:
         straggler = None
     clusters = _list_clusters(training, totals)
-    stops_clients = "stopAfterIdleSeconds" in (training.spec.get("client") or {})
+    stops_clients = training.spec.client.stop_after_idle_seconds is not None
     return {
         "rounds": count,
         "seconds": seconds,
@@ -127,11 +124,7 @@ def _has_idle_gpus(row: Mapping[str, Any]) -> bool:
 
 
 def _list_clusters(training: Training, totals: Mapping[str, _Total]) -> list[dict[str, Any]]:
-    try:
-        client = training_api.Client.model_validate(training.spec.get("client") or {}, extra="ignore")
-    except pydantic.ValidationError:  # the status reports an invalid spec
-        return []
-    resolver, rows = client_settings.Resolver(client), []
+    resolver, rows = client_settings.Resolver(training.spec.client), []
     for cluster in training.clusters:
         if cluster.name not in totals and cluster.state in (ClusterState.EXCLUDED, ClusterState.LEFT):
             continue

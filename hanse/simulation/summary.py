@@ -15,11 +15,12 @@ from typing import Any
 from rich import cells
 from rich.console import Console
 
+from coordinator.aggregator.rounds import round_rules
 from coordinator.models import divergence, training_status
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from federation.api import sentences
-from federation.api.statuses.reasons import TrainingPhase
+from federation.api.statuses.reasons import ClusterState, TrainingPhase
 from federation.api.statuses.training_ending import NoticeReason
 from federation.api.statuses.training_privacy import NoiseSharing
 from federation.apps import pretrained_files
@@ -67,7 +68,7 @@ def _drawn_phase(outcome: outcomes.Outcome) -> str:
 
 
 def _deciding(outcome: outcomes.Outcome) -> str:
-    return training_status.deciding_metric(_training(outcome))
+    return Training(_training(outcome)).deciding_metric
 
 
 def _training(outcome: outcomes.Outcome) -> dict[str, Any]:
@@ -487,11 +488,9 @@ def _next_after_divergence(
 
 def _needs_every_edge(outcome: outcomes.Outcome) -> bool:
     """Whether the quorum fails without one of the edges that took part."""
-    spec = _training(outcome).get("spec", {})
-    minimum = int(spec.get("clusters", {}).get("minimum", 0))
-    fraction = float(spec.get("round", {}).get("minimumFraction", 1))
-    count: int = sum(cluster["state"] == "Completed" for cluster in outcome.clusters)
-    return count - 1 < max(minimum, count * fraction)
+    rules = round_rules.of_spec(Training(_training(outcome)).spec)
+    count = sum(cluster["state"] == ClusterState.COMPLETED for cluster in outcome.clusters)
+    return rules.needs_members or rules.needed(count) == count
 
 
 def _can_be_served(run: Path) -> bool:

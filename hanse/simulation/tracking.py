@@ -118,10 +118,9 @@ async def _export(results: Path, url: str, configuration: Mapping[str, Any]) -> 
 
 def _build_request(results: Path, url: str, configuration: Mapping[str, Any]) -> worker.Request:
     record = records.read(results)
-    named = (record.training.spec.get("tracking") or {}).get("mlflow") or {}
-    target = export.Target.of(
-        record.training.full_name, named.get("experiment"), named.get("registeredModel")
-    )
+    mlflow = record.training.spec.tracking.mlflow
+    experiment, registered_model = (mlflow.experiment, mlflow.registered_model) if mlflow else (None, None)
+    target = export.Target.of(record.training.full_name, experiment, registered_model)
     return worker.Request(
         url=url,
         target=target,

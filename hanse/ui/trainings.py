@@ -76,7 +76,7 @@ class Entry:
     def settings(self) -> dict[str, str]:
         configuration = self.record.report.get("configuration") or self.card.get("configuration") or {}
         partition = self.record.report.get("partition")
-        return settings.flatten(self.training.spec, {**configuration, "partition": partition})
+        return settings.flatten(self.training.stored_spec, {**configuration, "partition": partition})
 
     @functools.cached_property
     def row(self) -> Mapping[str, Any]:
@@ -324,7 +324,7 @@ def comparison(entries: Sequence[Entry], series: Sequence[Sequence[str]]) -> dic
         "trainings": [summary(entry) for entry in entries],
         "settings": settings.differing(
             [entry.settings for entry in entries],
-            [not entry.training.spec for entry in entries],
+            [not entry.training.stored_spec for entry in entries],
         ),
     }
 

@@ -67,7 +67,7 @@ def limit_bytes(claim: Mapping[str, Any]) -> int:
 
 async def packed_app(api: stores.Store, training: Training) -> bytes | None:
     """Return what the training's ConfigMap has now. Raises: KubernetesError."""
-    source = training_api.read_spec(training.spec)[0].app.source.config_map
+    source = training.spec.app.source.config_map
     if source is None:
         return None
     return await cluster_objects.config_map(api, training.namespace, source.name, source.key)

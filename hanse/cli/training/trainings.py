@@ -226,7 +226,7 @@ def retry(
     training = session.training_name(training, namespace)
     retried = session.run(trainings.retry, training)
     message = f"{training} continues; follow it with: {session.command('watch', training)}"
-    output.result(form, message, {"training": training, "retry": retried.spec["retry"]})
+    output.result(form, message, {"training": training, "retry": retried.spec.retry})
 
 
 @app.command("retrain", connects=True)
@@ -308,7 +308,7 @@ def document(training: Training) -> dict[str, Any]:
     return {
         **watch.summary(training),
         "dataset": training.dataset,
-        "suspend": training.is_suspended,
+        "suspend": training.spec.suspend,
         "createdAt": training.created_at,
     }
 

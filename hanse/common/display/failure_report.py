@@ -7,6 +7,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import PurePath
 from typing import Any
 
+from coordinator.models.training_view import Training
 from federation.api import sentences
 from federation.api.statuses import failure_text, failures, reasons
 from federation.api.text import untrusted_text
@@ -131,8 +132,7 @@ def next_step(phase: str, all_causes: Sequence[failures.Cause], *, is_simulation
 
 def app_directory(training: Mapping[str, Any]) -> str:
     """Return the directory of a simulated FederatedTraining's app; empty for any other source."""
-    source = ((training.get("spec") or {}).get("app") or {}).get("source") or {}
-    return str(source.get("path") or "")
+    return Training(training).spec.app.source.path or ""
 
 
 def in_one_line(message: str, clusters: Entries) -> str:

@@ -113,7 +113,7 @@ async def _copying(
     uri, namespace = training.model_uri or "", training.namespace
     claim = claim_of(uri)
     if claim is None:
-        key, source = await key_of(api, namespace, training.spec.get("model") or {})
+        key, source = await key_of(api, namespace, training.stored_spec.get("model") or {})
         yield lambda name: asyncio.to_thread(_download, f"{uri}/{name}", staging / name, key, source)
     else:
         async with reading_pod(api, namespace, claim[0], hub_namespace) as pod:

@@ -130,7 +130,9 @@ async def stores_of(session: Session, team: Team, training_name: str = "") -> li
         named.append(recorded)
     trainings = named or [*trainings, *await _recorded(session, team.namespace)]
     candidates = [] if named else [Store(claim_url), Store(default_url.rstrip("/"))]
-    candidates += [Store.of_spec(training.spec.get("model") or {}, default_url) for training in trainings]
+    candidates += [
+        Store.of_spec(training.stored_spec.get("model") or {}, default_url) for training in trainings
+    ]
     by_place = {(store.url, store.endpoint): store for store in sorted(candidates, key=lambda s: s.secret)}
     return [store for _, store in sorted(by_place.items()) if await _exists(session, team.namespace, store)]
 

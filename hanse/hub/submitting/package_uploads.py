@@ -57,7 +57,7 @@ async def upload(
     Raises: Refused, Failed, KubernetesError.
     """
     for training in (Training(manifest) for manifest in objects if manifest["kind"] == KIND):
-        if not training.spec["app"].get("packages"):
+        if not training.stored_spec["app"].get("packages"):
             continue
         app = await package_claims.packed_app(session.api, training)
         lock = None if app is None else locks.of_bundle(app)
@@ -76,7 +76,7 @@ async def upload(
                 *reversed(store.pythons or [lock.python]),
             ]
             needs_first = all_processors or not store.pythons
-            gpus = contents.gpu_kinds(training.spec, with_gpus=needs_first)[::-1]
+            gpus = contents.gpu_kinds(training.stored_spec, with_gpus=needs_first)[::-1]
             needed_blobs = contents.blobs_for(lock, machines, pythons, gpus)
             if (directory := (apps or {}).get(training.full_name)) is not None:
                 await interruptibly(app_blobs.fetch, session, directory, needed_blobs)

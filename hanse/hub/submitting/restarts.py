@@ -21,7 +21,6 @@ from coordinator.models import last_copy, model_uses
 from coordinator.models.training_view import KIND, Training
 from coordinator.operator.storage import previous_logs
 from federation.api import sentences
-from federation.api import training as training_api
 from federation.api.statuses import reasons
 from federation.kube import client, errors, stores
 from hanse.common.api_server import kube_api, users
@@ -76,7 +75,7 @@ async def _needed(session: Session, manifest: client.Object) -> Restart | None:
         if not earlier.has_ended:
             return None
         is_by_hub = _hub_trains_again(changed)
-        if not is_by_hub and changed.spec["app"] == earlier.spec["app"]:
+        if not is_by_hub and changed.stored_spec["app"] == earlier.stored_spec["app"]:
             return None
     if loses_rounds_at_stop(earlier):
         is_by_hub = False  # the hub would keep the failed run
@@ -89,16 +88,15 @@ async def _needed(session: Session, manifest: client.Object) -> Restart | None:
 def _hub_trains_again(changed: Training) -> bool:
     from coordinator.operator.planning import runs  # a first apply does not wait for this import
 
-    return runs.needs_new_run(training_api.read_spec(changed.spec)[0], changed.status)
+    return runs.needs_new_run(changed.spec, changed.status)
 
 
 def _stores_model_at_stop(training: Training) -> bool:
-    return last_copy.stores_model_at_stop(training_api.read_spec(training.spec)[0], training.status)
+    return last_copy.stores_model_at_stop(training.spec, training.status)
 
 
 def loses_rounds_at_stop(training: Training) -> bool:
-    spec = training_api.read_spec(training.spec)[0]
-    return last_copy.must_keep_journal(spec, training.status) and not _stores_model_at_stop(training)
+    return last_copy.must_keep_journal(training.spec, training.status) and not _stores_model_at_stop(training)
 
 
 def refuse_lost_rounds(session: Session, restarts: Iterable[Restart]) -> None:
@@ -112,7 +110,7 @@ def _advise_on_rounds(session: Session, training: Training) -> str:
     name = training.full_name
     if training.may_retry:
         step = f"continue it with `{session.command('trainings', 'retry', name)}`"
-    elif training.is_suspended:
+    elif training.spec.suspend:
         step = f"resume it with `{session.command('trainings', 'resume', name)}`"
     else:
         step = f"remove the cause that `{session.command('trainings', 'describe', name)}` names"
@@ -202,12 +200,11 @@ async def _stop(session: Session, running: Training) -> Training:
     change = {"metadata": {"uid": running.uid}, "spec": {"stop": True}}
     await session.api.patch(KIND, running.name, running.namespace, change)
     stopped = await _await_end(session, running)
-    spec = training_api.read_spec(stopped.spec)[0]
     is_completed = stopped.phase == reasons.TrainingPhase.COMPLETED
     if (
         not loses_rounds_at_stop(running)
         and not is_completed
-        and last_copy.lacks_stored_model(spec, stopped.status)
+        and last_copy.lacks_stored_model(stopped.spec, stopped.status)
     ):
         raise Failed(
             f"{name} has ended without a stored model of its last rounds, so it is not replaced: "

@@ -12,7 +12,6 @@ from typing import Any
 from coordinator.models import last_copy
 from coordinator.models.training_view import KIND, Training
 from coordinator.operator.planning import run_identity, runs
-from federation.api import training as training_api
 from federation.api.statuses import conditions, reasons
 from federation.kube import errors, stores
 from hanse.common.api_server import kube_api
@@ -64,7 +63,7 @@ async def retrain(
         Failed: The training changed during the call.
     """
     current = await trainings.get(session, training)
-    spec = training_api.read_spec(current.spec)[0]
+    spec = current.spec
     if not runs.retrains_on_change(spec):
         raise Refused(f"{training} runs only once; to retrain it, set spec.retrainPolicy to OnChange")
     if why := _explain_skip(current):
@@ -102,12 +101,12 @@ async def retrain(
         message += f"; this discards {last_copy.name_rounds(discarded)} of the failed run {number}"
     elif has_failed:
         message += f"; this replaces the failed run {number}, and discards no finished round"
-    url = changed.spec.get("model", {}).get("from", {}).get("url")
+    url = changed.spec.model.first.url if changed.spec.model.first else None
     return Retraining(training, message, number + 1, url, discarded)
 
 
 def _explain_skip(training: Training) -> str:
-    if training.is_suspended:
+    if training.spec.suspend:
         return "it is suspended"
     if not training.has_ended:
         return f"it has not ended yet (its phase is {training.phase})"

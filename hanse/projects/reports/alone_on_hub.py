@@ -58,7 +58,7 @@ async def compare(
         return Rivals(note="There is no comparison with training alone, because the training was deleted.")
     if obstacle := own_models.obstacle(run):
         return Rivals(note=obstacle)
-    if promises := own_models.promises(run.training.spec):
+    if promises := own_models.promises(run.training):
         return Rivals(
             note="All local-only baselines are missing, because this training promises "
             f"{' and '.join(promises)}. A cluster's baseline would show the hub and the other clusters what "

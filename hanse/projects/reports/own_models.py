@@ -32,15 +32,16 @@ def obstacle(run: Record) -> str:
         return "There is no comparison with training alone, because the training has not completed."
     if len(model_matrix.clusters_of(run)) < 2 or not run.evaluations:
         return "A comparison with training alone needs two clusters, and an evaluation by one of them."
-    if trainer := (run.training.spec.get("clusters") or {}).get("trainOnly"):
+    if trainer := run.training.spec.clusters.train_only:
         return f"This is not a federated model: only {trainer} has trained it."
     return ""
 
 
-def promises(spec: Mapping[str, Any]) -> list[str]:
-    """Return the fields that promise to hide a single cluster's model."""
-    fields = [f"spec.privacy.{name}" for name, value in (spec.get("privacy") or {}).items() if value]
-    if spec.get("confidential"):
+def promises(training: Training) -> list[str]:
+    """Return the fields that promise to hide a single cluster's model, also those of a newer release."""
+    privacy = training.stored_spec.get("privacy") or {}
+    fields = [f"spec.privacy.{name}" for name, value in privacy.items() if value]
+    if training.is_confidential:
         fields.append("spec.confidential")
     return fields
 
@@ -52,7 +53,7 @@ def spec_of(
 
     federated: how spec.model.from names the run's model. is_left_out: all others train, and not that cluster.
     """
-    spec = {name: value for name, value in run.training.spec.items() if name not in _NOT_REPEATED}
+    spec = {name: value for name, value in run.training.stored_spec.items() if name not in _NOT_REPEATED}
     deadlines = {name: value for name, value in (spec.get("round") or {}).items() if "deadline" in name}
     clusters: dict[str, Any] = {"minimum": len(model_matrix.clusters_of(run))}
     clusters |= {} if is_left_out else {"trainOnly": cluster}
@@ -112,4 +113,4 @@ def _has_own_counts(run: Record) -> bool:
     """Whether the run has the apps' own counts. A simulation's comparison has neither masks nor the noise
     of --private, under which a gate reports the declared size instead.
     """
-    return not (promises(run.training.spec) or run.report.get("privacy"))
+    return not (promises(run.training) or run.report.get("privacy"))

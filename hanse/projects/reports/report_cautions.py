@@ -10,6 +10,7 @@ from typing import Final
 from coordinator.models import data_changes, unchanged_replies
 from coordinator.models.runs import Record
 from federation.api import sentences
+from federation.api.training import SecureAggregation
 from federation.apps import bundle
 from federation.models import data_use, round_history
 from hanse.projects.reports.model_matrix import Matrix
@@ -73,8 +74,8 @@ def _has_replied(run: Record, cluster: str) -> bool:
 
 def _protection(run: Record) -> Iterator[str]:
     """A card of an older release does not say whether updates were masked, but the training's spec does."""
-    protection, privacy = run.card.get("protection") or {}, run.training.spec.get("privacy") or {}
-    if protection.get("masks", privacy.get("secureAggregation") == "Required"):
+    protection, privacy = run.card.get("protection") or {}, run.training.spec.privacy
+    if protection.get("masks", privacy.secure_aggregation is SecureAggregation.REQUIRED):
         masked = "The updates were masked (secure aggregation), so the hub could read only their sum."
         yield f"{masked} Each cluster's metrics were not masked." if run.evaluations else masked
     if noisy := protection.get("noise_at"):

@@ -16,7 +16,7 @@ from xml.etree import ElementTree as ET
 
 from coordinator.models import training_status
 from coordinator.models.runs import Record
-from federation.api import sentences, training
+from federation.api import sentences
 from federation.api.text import yaml_text
 from federation.models import app_metrics, data_use, round_history
 from federation.system import scratch
@@ -350,9 +350,9 @@ def _files(run: Record) -> _Section:
 
 
 def _repetition(run: Record) -> _Section:
-    if "app" not in run.training.spec:
+    if "app" not in run.training.stored_spec:
         return
-    spec = training.read_spec(run.training.spec)[0].model_dump(
+    spec = run.training.spec.model_dump(
         mode="json", by_alias=True, exclude_defaults=True, exclude={"stop", "suspend", "tracking"}
     )
     spec["app"]["runConfig"] = run.run_config or spec["app"].get("runConfig", {})

@@ -107,7 +107,7 @@ def not_included(archive: archives.Archive) -> list[stores.Key]:
 def unsuspended(archive: archives.Archive) -> list[Training]:
     """Return the trainings that can still have rounds at the exported hub."""
     trainings = map(Training, archive.of_kind(TRAINING))
-    return [training for training in trainings if not (training.has_ended or training.is_suspended)]
+    return [training for training in trainings if not (training.has_ended or training.spec.suspend)]
 
 
 def title(key: stores.Key) -> str:

@@ -7,7 +7,6 @@ import decimal
 from collections.abc import Mapping
 from typing import Any
 
-from coordinator.models import training_status
 from coordinator.models.training_view import Training
 from coordinator.operator.planning import prerequisites, runs
 from federation.api import sentences, service, training
@@ -53,7 +52,7 @@ class Trained:
 def trained(resource: Mapping[str, Any]) -> Trained:
     """Return what a FederatedTraining contributes."""
     current = Training(resource)
-    app, spec = current.status.app, current.spec
+    app, spec = current.status.app, current.stored_spec
     needed = {
         "model": spec.get("model") or {},
         "server": {"image": (spec.get("server") or {}).get("image")},
@@ -84,9 +83,7 @@ def _is_unedited(current: Training) -> bool:
     status = current.status
     if current.phase != reasons.TrainingPhase.COMPLETED or status.earlier_model is not None:
         return False
-    return status.spec_digest is None or status.spec_digest == runs.digest(
-        training.read_spec(current.spec)[0]
-    )
+    return status.spec_digest is None or status.spec_digest == runs.digest(current.spec)
 
 
 def choose(
@@ -192,7 +189,7 @@ def with_mode(
         return spec, ""
     direction, field = rollout.direction, "spec.rollout.mode"
     if rollout.mode is None and training is not None:
-        direction = training_status.direction({"spec": training.spec}, rollout.metric)
+        direction = Training({"spec": training.spec}).direction(rollout.metric)
         field = "The training's spec.model.keep"
     completed = spec.model_copy(update={"rollout": rollout.model_copy(update={"mode": direction.mode})})
     if direction.source is metric_directions.Source.STATED and not direction.is_unusual:

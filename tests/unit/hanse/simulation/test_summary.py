@@ -60,13 +60,19 @@ def test_summary(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @pytest.mark.parametrize(
-    ("minimum", "fraction", "target"),
-    [(2, "0", "c"), (3, "0", "aggregator"), (2, "0.9", "aggregator"), (2, None, "aggregator")],
+    ("minimum", "rules", "target"),
+    [
+        (2, {"minimumFraction": "0"}, "c"),
+        (3, {"minimumFraction": "0"}, "aggregator"),
+        (2, {"minimumFraction": "0.9"}, "aggregator"),
+        (2, {}, "aggregator"),
+        (2, {"graceSeconds": 5}, "c"),
+    ],
 )
 def test_the_suggested_drill_keeps_the_quorum(
-    minimum: int, fraction: str, target: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    minimum: int, rules: dict[str, object], target: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    spec = {"clusters": {"minimum": minimum}, "round": {"minimumFraction": fraction} if fraction else {}}
+    spec = {"clusters": {"minimum": minimum}, "round": rules}
     (tmp_path / live_status.FILE).write_text(json.dumps({"training": {"spec": spec}, "clusters": []}))
     clusters = [{"name": name, "state": "Completed"} for name in "abc"]
     summary.show(Console(width=120), outcome(results=str(tmp_path), clusters=clusters), HERE)

@@ -27,9 +27,8 @@ ENTRIES = [
 )
 def test_the_main_metric(status: dict[str, Any], deciding: str, name: str, value: float | None) -> None:
     status = status | {"metrics": ENTRIES, "model": {"round": 2}}
-    training = trainings.Entry(
-        "key", Record(Training({"spec": {"model": {"keep": {"metric": deciding}}}, "status": status}))
-    )
+    model = {"keep": {"metric": deciding, "mode": "Min"}} if deciding else {}
+    training = trainings.Entry("key", Record(Training({"spec": {"model": model}, "status": status})))
     assert trainings.summary(training)["metric"] == {"name": name, "value": value}
     series = [f"{entry['phase']}/{metric}" for entry in ENTRIES for metric in entry["values"]]
     assert trainings.main_series(training, ["bytes", *series]) == f"Evaluate/{name}"
