@@ -15,10 +15,10 @@ from federation.models import metric_noise, round_history
 
 
 def migrate(
-    rounds: Sequence[round_history.Round], report: Mapping[str, Any]
+    rounds: Sequence[round_history.Round], privacy: Mapping[str, Any]
 ) -> Sequence[round_history.Round]:
-    """Return the rounds in today's format. report: the simulation's report.json."""
-    noise = (report.get("privacy") or {}).get("noise")
+    """Return the rounds in today's format. privacy: that of the simulation's report."""
+    noise = privacy.get("noise")
     return [_add_intervals(recorded, noise) for recorded in rounds] if noise else rounds
 
 

@@ -14,15 +14,13 @@ from pathlib import Path
 from typing import Any, Final
 
 from coordinator.models import divergence, older_histories, training_status
-from coordinator.models.training_view import Fields, Training
+from coordinator.models.run_outcome import INTERRUPTED, Outcome
+from coordinator.models.training_view import Training
 from federation.api.statuses import ending_words, older_wording, training_ending
 from federation.api.statuses.reasons import TrainingPhase, TrainingReason
 from federation.apps import bundle
 from federation.models import app_metrics, round_history, stored_models
 from federation.models.cards import Card
-
-INTERRUPTED: Final = "Interrupted"
-"""The state of a simulation whose command has ended before its training."""
 
 _NO_SETTINGS: Final = ("app", "suspend", "stop", "tracking")
 
@@ -46,11 +44,17 @@ class Record:
     """The name of a simulation, as commands accept it; empty for a training on a hub."""
     directory: Path | None = None
     """The results of a simulation, or the fetched model of a hub's training."""
-    report: Fields = dataclasses.field(default_factory=dict)
+    report: Outcome = dataclasses.field(default_factory=Outcome)
     """The report.json of a simulation that has ended. It knows of Ctrl-C and timeouts, unlike the status."""
     has_exited: bool = False
     """Whether the command of a simulation has ended."""
     notes: Notes = dataclasses.field(default_factory=Notes)
+    known_divergence: training_ending.EndingNotice | None = None
+    """What `with_one_round` has found in the rounds that it dropped."""
+
+    @property
+    def has_report(self) -> bool:
+        return bool(self.report.state)
 
     @property
     def run(self) -> str:
@@ -60,16 +64,16 @@ class Record:
     @property
     def state(self) -> str:
         """The phase; for a simulation also Interrupted or TimedOut."""
-        if self.report:
-            return str(self.report["state"])
+        if self.has_report:
+            return str(self.report.state)
         was_started = bool(self.training.name or self.notes.name)
         return INTERRUPTED if self.has_exited and was_started else self.training.phase
 
     @functools.cached_property
     def divergence(self) -> training_ending.EndingNotice | None:
         """How the loss has grown without bounds; None if it has not."""
-        if recorded := self.report.get("divergence"):  # of a reader that has dropped the metrics
-            return training_ending.EndingNotice.model_validate(recorded)
+        if self.known_divergence:
+            return self.known_divergence
         ending = training_status.read_ending(self.training.status)
         has_first_model = self.training.spec.model.first is not None
         return divergence.read(ending) or divergence.find(self._entries, has_first_model=has_first_model)
@@ -102,7 +106,7 @@ class Record:
         """One line that says what the run does, or how it ended."""
         if self.state == self.training.phase:
             return training_status.message_with_errors(self.training.status)
-        return str(self.report.get("message", ""))
+        return str(self.report.message)
 
     @property
     def is_over(self) -> bool:
@@ -111,7 +115,7 @@ class Record:
 
     @property
     def rounds(self) -> int:
-        return int(self.report.get("rounds", 0)) if self.report else self.training.current_round
+        return int(self.report.rounds) if self.has_report else self.training.current_round
 
     # ---- metrics and settings ----
 
@@ -132,7 +136,7 @@ class Record:
         If the edges have evaluated the model again without their state, those figures count.
         """
         main = self._main_entry
-        without_state = (self.report.get("sharedModel") or {}).get("metrics") or {}
+        without_state = self.report.sharedModel.get("metrics")
         return {
             name if entry["phase"] == main["phase"] else f"{entry['phase']}.{name}": float(value)
             for entry in self._entries
@@ -144,7 +148,7 @@ class Record:
     @functools.cached_property
     def has_noise(self) -> bool:
         """Whether gates have added privacy noise to their clusters' metrics."""
-        if self.training.status.privacy is not None or self.report.get("privacy"):
+        if self.training.status.privacy is not None or self.report.privacy:
             return True
         return older_wording.mentions_noise(self.message)
 
@@ -164,13 +168,19 @@ class Record:
         """
         fields = {key: value for key, value in self.training.stored_spec.items() if key not in _NO_SETTINGS}
         stated = dict(flat({**self.training.spec.app.run_config, "spec": fields}))
-        if not self.report:
+        if not self.has_report:
             return stated
-        configuration = self.report.get("configuration") or {}
-        inputs = {"edges": len(self.report.get("clusters") or ()), "app": configuration.get("appDigest")}
+        configuration = self.report.configuration
+        inputs = {"edges": len(self.report.clusters), "app": configuration.get("appDigest")}
         run_config = configuration.get("runConfig", {})
-        partition = dict(flat({"partition": self.report.get("partition") or {}}))
+        partition = dict(flat({"partition": self.report.partition}))
         return {**run_config, **inputs, **partition, **stated, **run_config}
+
+    def with_one_round(self) -> Record:
+        """Return the record with only the metrics that stand for the run, for a list that holds many."""
+        metrics = [entry for entry in self.report.metrics if entry["round"] == self.measured_round]
+        report = dataclasses.replace(self.report, metrics=metrics)
+        return dataclasses.replace(self, report=report, known_divergence=self.divergence)
 
     def document(self) -> dict[str, Any]:
         """Return the fields of `-o json`."""
@@ -190,14 +200,15 @@ class Record:
 
     @property
     def _entries(self) -> Sequence[training_status.Entry]:
-        return (self.report.get("metrics") or ()) if self.report else self.training.metric_entries
+        return self.report.metrics if self.has_report else self.training.metric_entries
 
     @functools.cached_property
     def _main_entry(self) -> training_status.Entry | None:
-        if not self.report:
+        if not self.has_report:
             return self.training.main_entry
-        kept_round = (self.report.get("model") or {}).get("round")
-        return training_status.main_entry(self._entries, self.training.deciding_metric, kept_round)
+        return training_status.main_entry(
+            self._entries, self.training.deciding_metric, self.report.kept_round
+        )
 
     # ---- the stored model ----
 
@@ -244,7 +255,7 @@ class Record:
         """Empty for the oldest runs."""
         try:
             with (self.files / round_history.FILE).open(encoding="utf-8", errors="replace") as lines:
-                return older_histories.migrate(round_history.read(lines), self.report)
+                return older_histories.migrate(round_history.read(lines), self.report.privacy)
         except FileNotFoundError:
             return ()
 
@@ -266,8 +277,8 @@ class Record:
     @property
     def may_depend_on_state(self) -> bool:
         """Whether the edges' figures may rest on a `context.state` that the model does not contain."""
-        if shared_model := self.report.get("sharedModel"):
-            return bool(shared_model.get("doubt"))
+        if self.report.sharedModel:
+            return bool(self.report.sharedModel.get("doubt"))
         is_personal = self.app is not None and bundle.has_personal_state(self.app)
         return is_personal or bool(self.card.get("evaluated_with_state"))
 

@@ -163,7 +163,8 @@ def _completed(outcome: outcomes.Outcome, finished: Run, directory: Path) -> Run
     if outcome.state == outcomes.INTERRUPTED:
         raise KeyboardInterrupt("; ".join([f"interrupted in round {outcome.rounds}", *next_steps]))
     cause = outcome.message.partition("\n")[0]
-    lines = [f"{outcome.training}: {outcome.state}: {cause}", *summary.problems(outcome), *next_steps]
+    problems = summary.problems(records.of_outcome(outcome))
+    lines = [f"{outcome.training}: {outcome.state}: {cause}", *problems, *next_steps]
     raise TrainingFailed("\n".join(lines), finished)
 
 

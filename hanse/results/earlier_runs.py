@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from coordinator.models import run_outcome
 from federation.models import round_history, stored_models
 from hanse.results import live_status, older_runs, outcomes, run_notes
 
@@ -168,6 +169,11 @@ def load(directory: Path) -> tuple[dict[str, Any], dict[str, Any]]:
 
 def training_of(directory: Path) -> dict[str, Any]:
     return load(directory)[0]
+
+
+def read_report(directory: Path) -> outcomes.Outcome:
+    """Return a run's report; an empty one if the file is missing or is not JSON."""
+    return run_outcome.read(read_json(directory / outcomes.REPORT_FILE))
 
 
 def read_json(file: Path) -> dict[str, Any]:

@@ -39,11 +39,11 @@ class Key:
 
 def read_key(record: Record) -> Key:
     """Return a run's key. It reads no file."""
-    app, sweep = record.training.status.app, record.report.get("sweep") or {}
+    app, sweep = record.training.status.app, record.report.sweep
     code = record.settings.get("app") or (app.digest if app else None)
     if any(name.startswith("spec.app.source") for name in sweep.get("settings", ())):
         code = sweep["tag"]  # the user compares these apps
-    if basis := record.report.get("basis"):
+    if basis := record.report.basis:
         asked = frozenset(basis["asked"])
         connected = {entry.name for entry in record.training.clusters if _was_available(entry)}
         return Key(

@@ -17,14 +17,13 @@ import os
 import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from coordinator.models import runs, training_status
+from coordinator.models import run_outcome, training_status
 from federation.api import sentences
 from federation.api import training as training_api
-from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle, pretrained_files, written_files
 from federation.audit import files as audit_files
 from federation.models import cards, round_history, stored_models
@@ -49,91 +48,12 @@ EDGE_FILES = "edges"
 LOCK_FILE = ".hanse-run"
 _MOST_SENTENCES = 8
 
-INTERRUPTED, TIMED_OUT = runs.INTERRUPTED, "TimedOut"
-"""The states of an outcome that are not phases of a training."""
+Outcome = run_outcome.Outcome
+INTERRUPTED, TIMED_OUT = run_outcome.INTERRUPTED, run_outcome.TIMED_OUT
 
 
-@dataclass
-class Outcome:
-    """The result of a simulation. Its fields are the keys of `-o json`.
-
-    Units: seconds and bytes, as in the names. Metric values are numbers.
-    """
-
-    state: str
-    reason: str
-    message: str
-    rounds: int
-    metrics: list[dict[str, Any]]
-    clusters: list[dict[str, Any]]
-    model: dict[str, Any] | None
-    seconds: dict[str, float]
-    bytes: dict[str, int]
-    phaseSeconds: dict[str, float] = field(default_factory=dict)
-    peakMemoryBytes: dict[str, int] = field(default_factory=dict)
-    results: str = ""
-    training: str = ""
-    configuration: dict[str, Any] = field(default_factory=dict)
-    """What the run consisted of, see coordinator/models/run_record.py. The model card contains the same."""
-
-    tracking: dict[str, Any] = field(default_factory=dict)
-    """With `--track`: `url` of the run in the tracker, and `message` if something is missing there."""
-
-    privacy: dict[str, Any] = field(default_factory=dict)
-    """For private datasets: `budgets`, their `meaning`, and the metrics' `noise`. With `--private` also
-    the model's `exactMetrics`, and those `withoutPrivacy`.
-    """
-
-    advice: str = ""
-    """What Hanse itself has done that may have caused the app's errors, with the next step."""
-
-    partition: dict[str, Any] = field(default_factory=dict)
-    """How Hanse has divided the data among the edges, if it has."""
-
-    basis: dict[str, Any] = field(default_factory=dict)
-    """On which `data` the model's metrics rest, and which edges were `asked` and have `failed`."""
-
-    dataUse: dict[str, Any] = field(default_factory=dict)
-    """The edges whose dataset the app's source leaves `unused`, and a `warning`. `used` is always empty."""
-
-    datasetWrites: dict[str, list[str]] = field(default_factory=dict)
-    """By edge, the first files that this run or an earlier one has written into the dataset."""
-
-    undeclaredRecords: list[str] = field(default_factory=list)
-    """What the app's `sends` must list before real edges accept its replies; empty if it is complete."""
-
-    personalState: dict[str, Any] = field(default_factory=dict)
-    """With `personal-state`: the `metrics` of the stored model with each edge's own state, the same
-    for each of the `clusters`, why the state of others is `missing`, and whose state is `empty`.
-    """
-
-    sharedModel: dict[str, Any] = field(default_factory=dict)
-    """For another app that keeps arrays in `context.state`: the `metrics` of the stored model from an empty
-    state, the same for each of the `clusters`, and a `doubt` if the training's figures may not apply to it.
-    """
-
-    sweep: dict[str, Any] = field(default_factory=dict)
-    """In a sweep: its `tag`, this run's `settings`, the `app`'s directory, and a digest of all `inputs`."""
-
-    @property
-    def succeeded(self) -> bool:
-        return self.state == TrainingPhase.COMPLETED
-
-    @property
-    def is_unfinished(self) -> bool:
-        """Whether the command ended the training, because of a signal or a time limit."""
-        return self.state in (INTERRUPTED, TIMED_OUT)
-
-    @property
-    def cluster_statuses(self) -> list[training_api.ClusterStatus]:
-        return [training_api.ClusterStatus.model_validate(cluster) for cluster in self.clusters]
-
-    def fail(self, reason: str, message: str) -> None:
-        """Turn a completed training into a failed simulation, for a cause that only a simulation can know."""
-        self.state, self.reason, self.message = TrainingPhase.FAILED, reason, message
-
-    def to_json(self) -> str:
-        return json_text.indented(asdict(self))
+def to_json(outcome: Outcome) -> str:
+    return json_text.indented(asdict(outcome))
 
 
 def outcome_of(

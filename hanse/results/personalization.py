@@ -11,7 +11,7 @@ from federation.apps import bundle
 from federation.apps import config as app_config
 from federation.models import stored_models
 from hanse.common.session.errors import Refused
-from hanse.results import earlier_runs, outcomes
+from hanse.results import earlier_runs
 
 CHOOSE = (
     f"Set {app_config.PERSONAL_STATE_KEY} under [tool.hanse] in the app's pyproject.toml: to false to serve "
@@ -32,8 +32,7 @@ def read_choice(directory: Path) -> bool | None:
 
 def read_doubt(directory: Path) -> str:
     """Return why the training's figures may not apply to a simulation's model; empty if they do."""
-    shared_model = earlier_runs.read_json(directory / outcomes.REPORT_FILE).get("sharedModel") or {}
-    return str(shared_model.get("doubt", ""))
+    return str(earlier_runs.read_report(directory).sharedModel.get("doubt", ""))
 
 
 def check_servable(directory: Path, app: Path | None = None) -> None:

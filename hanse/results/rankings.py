@@ -142,7 +142,7 @@ class Ranking:
     def describe_caveats(self) -> list[str]:
         """Return sentences about what limits the comparison of the ranked runs."""
         keys = [figures.read_key(record) for record in self.counted_runs]
-        unused_data = ((record.report.get("dataUse") or {}).get("warning") for record in self.counted_runs)
+        unused_data = (record.report.dataUse.get("warning") for record in self.counted_runs)
         caveats = [*dict.fromkeys(filter(None, unused_data))]
         for groups in self.partitions.values():
             if len(groups) > 1 and _are_within_spread(groups[0], groups[1]):
@@ -287,12 +287,12 @@ def _chooses_data(setting: str) -> bool:
 
 def _lacks_report(record: Record) -> bool:
     """Only its report has a simulation's partition. A run that was killed, or still runs, is in none."""
-    return bool(record.simulation) and not record.report
+    return bool(record.simulation) and not record.has_report
 
 
 def _list_varying_settings(records: Sequence[Record]) -> list[str]:
     """Return the settings that a sweep has named, or else those that differ and are not in the key."""
-    sweeps = [record.report.get("sweep") or {} for record in records if not _lacks_report(record)]
+    sweeps = [record.report.sweep for record in records if not _lacks_report(record)]
     if all(sweeps) and len({sweep["tag"] for sweep in sweeps}) == 1:
         return list(sweeps[0]["settings"])
     return [name for name in selection.differing_settings(records) if name not in ("app", "edges")]
@@ -300,7 +300,7 @@ def _list_varying_settings(records: Sequence[Record]) -> list[str]:
 
 def _read(record: Record, names: Sequence[str]) -> Settings:
     """Return a run's values of these settings. What a sweep has typed fills the gaps of a failed run."""
-    typed = (record.report.get("sweep") or {}).get("settings", {})
+    typed = record.report.sweep.get("settings", {})
     return tuple(
         (
             name,

@@ -6,12 +6,13 @@ import contextlib
 from collections.abc import Sequence
 from pathlib import Path
 
+from coordinator.models import run_outcome
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from federation.models import stored_models
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
-from hanse.results import earlier_runs, outcomes, run_notes
+from hanse.results import earlier_runs, live_status, outcomes, run_notes
 
 
 def of_directory(directory: Path) -> Record:
@@ -30,14 +31,23 @@ def read(directory: Path) -> Record:
     training, report = earlier_runs.load(directory)
     if not isinstance(training.get("status") or {}, dict):  # it would be shown as a run that has not begun
         raise TypeError("the status is not an object")
+    if report and not report.get("state"):  # likewise
+        raise ValueError("the report has no state")
     return Record(
         Training(training),
         simulation=earlier_runs.shown(directory.name),
         directory=directory,
-        report=report,
+        report=run_outcome.read(report),
         has_exited=bool(report) or not is_running,
         notes=run_notes.read(directory),
     )
+
+
+def of_outcome(outcome: outcomes.Outcome) -> Record:
+    """Return the record of a simulation that this process has just run."""
+    directory = Path(outcome.results)
+    training = Training(live_status.read(directory).get("training") or {})
+    return Record(training, directory=directory, report=outcome)
 
 
 def of_simulations(session: Session) -> list[Record]:

@@ -137,10 +137,10 @@ class LocalRun:
     async def train(self, display: view.View) -> outcomes.Outcome:
         """Run the federation as local processes, and close the view."""
         options = self.options
-        earlier = earlier_runs.read_json(self.directory / outcomes.REPORT_FILE) if options.resumed else {}
-        if earlier.get("state") == TrainingPhase.COMPLETED:  # only `fit_personal_state` was interrupted
+        earlier = earlier_runs.read_report(self.directory) if options.resumed else outcomes.Outcome()
+        if earlier.state == TrainingPhase.COMPLETED:  # only `fit_personal_state` was interrupted
             display.close()
-            return dataclasses.replace(outcomes.Outcome(**earlier), results=str(self.directory))
+            return dataclasses.replace(earlier, results=str(self.directory))
         if options.request and options.request.track:
             from hanse.simulation import tracking  # importing aiohttp takes a fifth of a second
 
@@ -148,7 +148,7 @@ class LocalRun:
             options = dataclasses.replace(options, beside=follow)
         with contextlib.closing(display):
             outcome = await engine.Simulation(self.plan, options, display, new_token).run()
-        outcome.sweep = earlier.get("sweep") or {}  # a resumed run stays in its sweep
+        outcome.sweep = earlier.sweep  # a resumed run stays in its sweep
         return outcome
 
     def record(self, outcome: outcomes.Outcome) -> str:
@@ -163,7 +163,7 @@ class LocalRun:
         outcome.undeclaredRecords = undeclared_records.read(self.directory / outcomes.LOGS)
         outcome.partition = dict(self.plan.partition)
         outcome.basis = figures.describe_basis(
-            Record(Training(self.plan.training.manifest()), directory=self.directory, report=vars(outcome)),
+            Record(Training(self.plan.training.manifest()), directory=self.directory, report=outcome),
             fingerprints.digest_data(self.plan, self.directory),
         )
         if (request := self.options.request) and request.private and outcome.succeeded:
@@ -175,7 +175,7 @@ class LocalRun:
                 self.session.note(f"the model is not compared with one without privacy: {error}")
         if self._may_depend_on_state(outcome):  # until `fit_personal_state` has measured it
             outcome.sharedModel = {"doubt": _NOT_MEASURED}
-        (self.directory / outcomes.REPORT_FILE).write_text(outcome.to_json() + "\n", encoding="utf-8")
+        (self.directory / outcomes.REPORT_FILE).write_text(outcomes.to_json(outcome) + "\n", encoding="utf-8")
         return continuation
 
     async def fit_personal_state(self, outcome: outcomes.Outcome) -> None:
@@ -212,7 +212,7 @@ class LocalRun:
             outcome.sharedModel = await personal_models.measure_shared(
                 self.plan, outcome, self.directory, simulate
             )
-        durable.replace(self.directory / outcomes.REPORT_FILE, f"{outcome.to_json()}\n".encode())
+        durable.replace(self.directory / outcomes.REPORT_FILE, f"{outcomes.to_json(outcome)}\n".encode())
         if checkpoint := checkpoints.of_run(self.directory):
             checkpoint.remove()
 

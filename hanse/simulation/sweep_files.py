@@ -161,7 +161,7 @@ def _escape(text: str) -> str:
 
 def _read_curve(record: Record, metric: str) -> dict[int, float]:
     """Return a run's finite values by round."""
-    entries = (entry for entry in record.report.get("metrics", ()) if entry["phase"] == record.phase)
+    entries = (entry for entry in record.report.metrics if entry["phase"] == record.phase)
     values = {entry["round"]: entry["values"].get(metric) for entry in entries}
     return {
         number: value

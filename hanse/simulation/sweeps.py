@@ -23,6 +23,7 @@ from pathlib import Path
 from typing import Any
 
 from coordinator.models import training_status
+from coordinator.models.run_outcome import Outcome
 from coordinator.models.runs import Notes, Record
 from coordinator.models.training_view import Training
 from federation.api.statuses import ending_words
@@ -191,7 +192,7 @@ class Sweep:
         completed = [
             (record, sweep)
             for record in records.of_simulations(self._session)
-            if (sweep := record.report.get("sweep"))
+            if (sweep := record.report.sweep)
             and record.has_run_all_rounds
             and not (record.directory and checkpoints.of_run(record.directory))
             and sweep["inputs"] in trials
@@ -315,7 +316,7 @@ async def _run_trial(trial: Trial, tag: str, display: view.View) -> None:
             Training(simulation.plan.training.manifest()),
             simulation=simulation.directory.name,
             directory=simulation.directory,
-            report={"state": "Failed", "message": str(error), "sweep": trial.describe(tag)},
+            report=Outcome(state="Failed", message=str(error), sweep=trial.describe(tag)),
             has_exited=True,
             notes=simulation.notes,
         )

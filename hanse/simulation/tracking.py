@@ -83,7 +83,7 @@ def finish(session: Session, results: Path, url: str, *, more_follow: bool = Fal
         (results / FILE).write_text(json.dumps({"url": url}) + "\n", encoding="utf-8")  # for `hanse track`
     except OSError:  # a run that is read-only can be logged, too
         target = ["--to", shlex.quote(url)]
-    configuration = earlier_runs.read_json(results / REPORT_FILE).get("configuration") or {}
+    configuration = earlier_runs.read_report(results).configuration
     logged = None
     try:
         if url.startswith(wandb_export.SCHEME):

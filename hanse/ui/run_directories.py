@@ -240,7 +240,7 @@ class _Run:
         self._polls = 0
         self._read_bytes = 0
         self._file_number = 0
-        self._metrics: list[Mapping[str, Any]] = []
+        self._metrics: Sequence[Mapping[str, Any]] = []
 
     async def refresh(self) -> bool:
         """Read what is new. Return whether the state has changed. A fault hides only this run."""
@@ -269,17 +269,10 @@ class _Run:
         self._polls += 1
         self._fingerprint = fingerprint
         record = records.read(self.directory)
-        report = dict(record.report)
-        if report and record.divergence:
-            report["divergence"] = record.divergence.stored()
-        metrics = report.pop("metrics", None) or []
-        if metrics:  # the list holds all runs, and ranks them by one round
-            measured_round = record.measured_round
-            report["metrics"] = [entry for entry in metrics if entry["round"] == measured_round]
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
-            self._metrics = metrics
+            self._metrics = record.report.metrics
         self.is_over = not runs
-        record = dataclasses.replace(record, report=report, has_exited=not runs)
+        record = dataclasses.replace(record.with_one_round(), has_exited=not runs)
         self.training, self._full_training = self._describe(record, has_model=files[2] is not None), None
         # The list has the rows of all runs. A row that cannot be sent has to fail here.
         json.dumps(self.training.row, allow_nan=False)

@@ -361,7 +361,7 @@ class Server:
         compared = self._find_remaining(request)
         tables = [await origin.table(training.key) for origin, training in compared]
         kept_rounds = [training.kept_round for _, training in compared]
-        partitions = [training.record.report.get("partition") for _, training in compared]
+        partitions = [training.record.report.partition for _, training in compared]
         return _json(round_table.side_by_side(tables, kept_rounds, partitions, request.query.get("name", "")))
 
     async def _clusters(self, _: web.Request) -> web.Response:

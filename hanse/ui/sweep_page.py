@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from coordinator.models.runs import Record
-from hanse.results import earlier_runs, outcomes, rankings
+from hanse.results import earlier_runs, rankings
 from hanse.simulation import sweep_files
 
 
@@ -37,6 +37,6 @@ def describe(records: Sequence[Record]) -> dict[str, Any]:
 
 def _read_all_rounds(record: Record) -> Record:
     """The list of runs keeps the metrics of only one round."""
-    if not record.report or record.directory is None:
+    if not record.has_report or record.directory is None:
         return record
-    return dataclasses.replace(record, report=earlier_runs.read_json(record.directory / outcomes.REPORT_FILE))
+    return dataclasses.replace(record, report=earlier_runs.read_report(record.directory))

@@ -12,7 +12,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from coordinator.models import runs, training_status
+from coordinator.models import run_outcome, training_status
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from federation.api import cluster as cluster_api
@@ -74,9 +74,10 @@ class Entry:
 
     @functools.cached_property
     def settings(self) -> dict[str, str]:
-        configuration = self.record.report.get("configuration") or self.card.get("configuration") or {}
-        partition = self.record.report.get("partition")
-        return settings.flatten(self.training.stored_spec, {**configuration, "partition": partition})
+        configuration = self.record.report.configuration or self.card.get("configuration") or {}
+        return settings.flatten(
+            self.training.stored_spec, {**configuration, "partition": self.record.report.partition}
+        )
 
     @functools.cached_property
     def row(self) -> Mapping[str, Any]:
@@ -103,11 +104,11 @@ class Entry:
 def _ending(entry: Entry) -> tuple[str, str]:
     """Return the phase and the message that replace those of the status; empty texts if they hold."""
     record = entry.record
-    if record.report:
-        state, message = str(record.report.get("state", "")), str(record.report.get("message", ""))
-        return state, _capitalize(sentences.sentence(message)) if _was_cut_short(entry) else message
+    if record.has_report:
+        message = str(record.report.message)
+        return record.state, _capitalize(sentences.sentence(message)) if _was_cut_short(entry) else message
     if record.has_exited:
-        return runs.INTERRUPTED, "The command that ran this simulation ended before the training."
+        return run_outcome.INTERRUPTED, "The command that ran this simulation ended before the training."
     return ("", "") if record.training.resource else ("Preparing", "The hub and the edges are starting.")
 
 
@@ -222,7 +223,7 @@ def _describe_membership(entry: Entry, membership: ClusterStatus) -> Object:
     if failure_report.has_failed(membership):
         return {**membership.stored(), "state": reasons.ClusterState.FAILED, "hasFailed": True}
     if _was_cut_short(entry) and membership.state in training_status.ACTIVE_STATES:
-        return {**membership.stored(), "state": runs.INTERRUPTED, "hasFailed": False}
+        return {**membership.stored(), "state": run_outcome.INTERRUPTED, "hasFailed": False}
     return {**_while_joining(entry, membership), "hasFailed": False}
 
 

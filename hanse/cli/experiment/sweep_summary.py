@@ -45,9 +45,7 @@ def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
         )
         for label, text in (*sweeps.problems(sweep), *_describe_best(sweep), *files, *_next_steps(sweep)):
             typer.echo(f"{label:<13}{tables.plain(text)}")
-    if undeclared := sorted(
-        {name for record in ended for name in record.report.get("undeclaredRecords", ())}
-    ):
+    if undeclared := sorted({name for record in ended for name in record.report.undeclaredRecords}):
         session.note(f"{undeclared_records.describe(undeclared)}.")
     if sweep.is_interrupted:
         raise sweeps.interruption(sweep)

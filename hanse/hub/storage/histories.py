@@ -15,7 +15,7 @@ from hanse.common.api_server import kube_api
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.hub import trainings
-from hanse.results import earlier_runs, outcomes
+from hanse.results import earlier_runs
 
 
 class History(NamedTuple):
@@ -49,8 +49,8 @@ def _of_run(directory: Path) -> tuple[list[round_history.Round], str]:
         with file.open(encoding="utf-8", errors="replace") as lines:
             return round_history.read(lines), ""
     rounds = run_files.rounds_without_history(directory)
-    report = earlier_runs.read_json(directory / outcomes.REPORT_FILE)
-    if rounds or _finished(report.get("state"), report.get("rounds")):
+    report = earlier_runs.read_report(directory)
+    if rounds or _finished(report.state, report.rounds):
         return rounds, (
             f"{directory} has no {file.name}, which older versions of Hanse did not write; only the overall "
             "metrics of its rounds were kept"

@@ -19,7 +19,7 @@ from federation.models.cards import Card
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.hub.storage import downloads, stored_versions
-from hanse.results import earlier_runs, outcomes, records, run_finder
+from hanse.results import earlier_runs, records, run_finder
 
 
 @dataclasses.dataclass(frozen=True)
@@ -143,9 +143,6 @@ def cards(
 
 def card_for_comparison(directory: Path) -> Card:
     """Return a card whose configuration also has what only a simulation knows: its partition and its data."""
-    card, report = (
-        stored_models.read_card(directory),
-        earlier_runs.read_json(directory / outcomes.REPORT_FILE),
-    )
-    inputs = {"partition": report.get("partition"), "data": (report.get("basis") or {}).get("data", "")[:12]}
+    card, report = stored_models.read_card(directory), earlier_runs.read_report(directory)
+    inputs = {"partition": report.partition or None, "data": report.basis.get("data", "")[:12]}
     return {**card, "configuration": {**(card.get("configuration") or {}), **inputs}}

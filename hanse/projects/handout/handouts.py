@@ -142,7 +142,7 @@ def write(
         rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
     numbered = numbering.choose(plan, plan.app_directory, simulation.files)
     notes += numbered.notes
-    if written := earlier_runs.read_json(run / outcomes.REPORT_FILE).get("datasetWrites"):
+    if written := earlier_runs.read_report(run).datasetWrites:
         notes.append(dataset_writes.describe(written))
     by_cluster = {
         name: _propose(plan, clusters, name, rule, numbered.unneeded_keys)

@@ -98,7 +98,7 @@ def find(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
     for run in reversed(runs):
         if not (obstacle := _find_obstacle(run, current)):
             return run
-        if not closest and earlier_runs.read_json(run / outcomes.REPORT_FILE).get("training") == plan.title:
+        if not closest and earlier_runs.read_report(run).training == plan.title:
             closest = f"the latest simulation, {run.name}, {obstacle}"
     if closest:
         raise Refused(f"no handout was written, because {closest}{_advise(plan)}")
@@ -121,7 +121,7 @@ def _advise(plan: scenario.Scenario) -> str:
 
 def _find_obstacle(run: Path, current: Mapping[str, Any]) -> str:
     """Return what completes a sentence about the run; empty if it can be handed out."""
-    state = earlier_runs.read_json(run / outcomes.REPORT_FILE).get("state")
+    state = earlier_runs.read_report(run).state
     if state != TrainingPhase.COMPLETED:
         return f"has ended as {state}" if state else "does not contain the results of a finished simulation"
     if not (simulated := outcomes.card(run).get("configuration")):

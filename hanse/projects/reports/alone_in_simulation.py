@@ -65,7 +65,7 @@ def compare(
     clusters, pools = model_matrix.clusters_of(run), pooled_data.is_supported(run)
     models, older_models = _stored(run)
     note = "" if pools else pooled_data.UNSUPPORTED
-    if own_models.promises(run.training) or run.report.get("privacy"):
+    if own_models.promises(run.training) or run.report.privacy:
         note = f"{_WITHOUT_PROMISES} {note}".strip()
     if leaves_out and own_models.WITHOUT_KEY not in run.run_config:
         raise Refused(
@@ -161,7 +161,7 @@ def _store(run: Record, models: Mapping[str, EvaluatedModel]) -> None:
 
 def _federation_of(run: Record) -> Path:
     app = run.training.spec.app.source.path
-    app = run.report.get("sweep", {}).get("app") or app  # a sweep runs a temporary copy
+    app = run.report.sweep.get("app") or app  # a sweep runs a temporary copy
     for directory in (Path(app), *Path(app).parents) if app else ():
         if (directory / scenario.EDGES).is_dir():
             return directory
@@ -173,7 +173,7 @@ def _scenario(run: Record, federation: Path) -> scenario.Scenario:
     if not run.training.stored_spec:
         raise SimulationError("This run has no record of its settings; run it again")
     plan, clusters = scenario.read(federation), set(model_matrix.clusters_of(run))
-    recorded = run.report.get("partition")
+    recorded = run.report.partition
     if recorded and (recipe := recipes.load(federation)) is not None:
         fields = {name: recorded.get(name) for name in repartition.VARIABLE_FIELDS}
         if any(value != recipe.describe().get(name) for name, value in fields.items()):

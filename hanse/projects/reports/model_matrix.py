@@ -252,7 +252,7 @@ class Matrix:
         )
         if 0 < rows < examples and abs(hits / rows - reply.metrics.get("accuracy", -1)) < 1e-3:
             return intervals.Sample(reply.metrics, int(rows))
-        for model in () if self.run.report.get("privacy") else self.rivals.local_models.values():
+        for model in () if self.run.report.privacy else self.rivals.local_models.values():
             unmasked = model.evaluations.get(cluster, reply).examples  # the same rows, without masks
             if unmasked and unmasked != examples:
                 return intervals.Sample(reply.metrics, unmasked)

@@ -113,4 +113,4 @@ def _has_own_counts(run: Record) -> bool:
     """Whether the run has the apps' own counts. A simulation's comparison has neither masks nor the noise
     of --private, under which a gate reports the declared size instead.
     """
-    return not (promises(run.training) or run.report.get("privacy"))
+    return not (promises(run.training) or run.report.privacy)

@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 
+from coordinator.models import run_outcome
 from coordinator.models.runs import Notes, Record
 from coordinator.models.training_view import Training
 from hanse.api import calls
@@ -23,7 +24,9 @@ def run(accuracy, settings, *, code="a", phase="Evaluate", partition=None, state
         "partition": partition,
     }
     status = {"clusters": [{"name": name, "state": state} for name, state in dict(states).items()]}
-    return Record(Training({"status": status}), simulation=f"run-{next(NUMBERS)}", report=report)
+    return Record(
+        Training({"status": status}), simulation=f"run-{next(NUMBERS)}", report=run_outcome.read(report)
+    )
 
 
 def seeded(seed: str = "seed", **values_by_rate: list) -> list[Record]:
@@ -149,8 +152,8 @@ def test_a_sampled_evaluation_counts_with_a_note_and_an_absent_edge_does_not() -
 
 def test_the_table_says_what_was_measured_and_the_csv_has_the_other_evaluation() -> None:
     record = run(0.4, {}, phase="ServerEvaluate")
-    record.report["metrics"].append({"round": 1, "phase": "Evaluate", "values": {"accuracy": 0.9}})
-    record.report.update(rounds=1, dataUse={"warning": "No client has used its dataset."})
+    record.report.metrics.append({"round": 1, "phase": "Evaluate", "values": {"accuracy": 0.9}})
+    record.report.rounds, record.report.dataUse = 1, {"warning": "No client has used its dataset."}
     ranking = rankings.rank([record])
     table = sweep_files.format_markdown(ranking)
     assert "from the server's evaluation in the last round" in table and "No client has used" in table
@@ -210,5 +213,5 @@ def test_some_of_the_folds_are_averaged_too() -> None:
 def test_accuracy_is_no_guide_to_a_threshold(metrics: dict, warns: bool) -> None:
     runs = [run(0.7, {"threshold": 0.1}), run(0.9, {"threshold": 0.9})]
     for record in runs:
-        record.report["metrics"][0]["values"] |= metrics
+        record.report.metrics[0]["values"] |= metrics
     assert ("finds few of them" in " ".join(rankings.rank(runs).describe_caveats())) == warns

@@ -95,7 +95,7 @@ def test_json_is_strict(value: str) -> None:
     def refuse(constant: str) -> None:
         raise AssertionError(constant)
 
-    text = outcomes.outcome_of("lab/tiny", read_status(STATUS), metrics, SECONDS).to_json()
+    text = outcomes.to_json(outcomes.outcome_of("lab/tiny", read_status(STATUS), metrics, SECONDS))
 
     assert json.loads(text, parse_constant=refuse)["metrics"][0]["values"] == {"loss": None, "accuracy": 0.5}
 

@@ -12,7 +12,7 @@ from rich.console import Console
 from federation.analytics.disclosure import training
 from federation.analytics.training import schema, usage
 from federation.api.training import read_status
-from hanse.results import live_status, outcomes
+from hanse.results import live_status, outcomes, records
 from hanse.simulation import resuming, summary
 from hanse.simulation.local import checkpoints
 from tests.fakes.ended_runs import outcome
@@ -20,12 +20,16 @@ from tests.fakes.ended_runs import outcome
 HERE = checkpoints.Request(directory="here")
 
 
+def curves(**changes: object) -> dict[str, list[tuple[int, float]]]:
+    return summary.curves(records.of_outcome(outcome(**changes)))
+
+
 def test_curves_take_the_best_measurement() -> None:
     """The server's evaluation before the clients', the clients' before training; in round order."""
-    assert summary.curves(outcome()) == {"accuracy": [(1, 0.25), (2, 0.5)], "loss": [(1, 1.0), (2, 0.5)]}
+    assert curves() == {"accuracy": [(1, 0.25), (2, 0.5)], "loss": [(1, 1.0), (2, 0.5)]}
     server = {"round": 1, "phase": "ServerEvaluate", "values": {"auc": 0.5}}
-    assert summary.curves(outcome(metrics=[*outcome().metrics, server])) == {"auc": [(1, 0.5)]}
-    assert summary.curves(outcome(metrics=[])) == {}
+    assert curves(metrics=[*outcome().metrics, server]) == {"auc": [(1, 0.5)]}
+    assert curves(metrics=[]) == {}
 
 
 @pytest.mark.parametrize("value", [None, float("nan"), float("inf")])
@@ -36,7 +40,7 @@ def test_curves_leave_gaps(value: float | None) -> None:
         {"round": 2, "phase": "Train", "values": {"loss": 1.0}},
     ]
 
-    assert summary.curves(outcome(metrics=metrics)) == {"loss": [(2, 1.0)]}
+    assert curves(metrics=metrics) == {"loss": [(2, 1.0)]}
 
 
 def test_summary(capsys: pytest.CaptureFixture[str]) -> None:

@@ -8,6 +8,7 @@ import pytest
 
 from coordinator.aggregator.recording import assembly
 from coordinator.aggregator.updates import measurements
+from coordinator.models.run_outcome import Outcome
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from edge_agent.gate.filters import replies
@@ -71,7 +72,7 @@ def test_a_simulation_of_the_last_release_keeps_its_interval(tmp_path: pathlib.P
         line = round_history.to_line(round_history.Round(1, phases={"Evaluate": evaluation}))
         (tmp_path / round_history.FILE).write_text(line)
         return noise_intervals.describe(
-            Record(Training({}), directory=tmp_path, report={"privacy": privacy}), 1
+            Record(Training({}), directory=tmp_path, report=Outcome(privacy=privacy)), 1
         )
 
     evaluation = evaluate(0.78, 0)

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from coordinator.models.run_outcome import Outcome
 from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from federation.models import round_history
@@ -271,9 +272,7 @@ def test_a_personalized_model_is_compared_only_where_it_was_trained(
 ) -> None:
     matrix, card = compared(tmp_path, 100), tmp_path / "card.json"
     card.write_text(json.dumps(json.loads(card.read_text()) | {"evaluated_with_state": with_state}))
-    run = dataclasses.replace(
-        matrix.run, report={"state": "Completed", **matrix.run.report, "sharedModel": shared_model}
-    )
+    run = dataclasses.replace(matrix.run, report=Outcome(state="Completed", sharedModel=shared_model))
     page = words(Matrix(matrix.run, fairness.drop_unfair_figures(run, matrix.rivals)))
     assert "1 of 2 clusters gains (bern)" in page
     assert ("better than the own model" not in page) == is_personalized
