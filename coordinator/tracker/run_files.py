@@ -18,7 +18,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final, cast
 
 from coordinator.models import training_status
-from coordinator.models.runs import Record
+from coordinator.models.runs import Record, flat
 from federation.api.statuses import reasons
 from federation.apps import bundle
 from federation.apps import errors as app_errors
@@ -58,19 +58,11 @@ def description(run: Record) -> str:
 
 def model_settings(run: Record) -> dict[str, Any]:
     """Return spec.model by paths such as `model.keep.metric`, without what gives access to a store."""
-    return _public_settings(run.training.stored_spec.get("model") or {}, "model")
-
-
-def _public_settings(fields: Mapping[str, Any], prefix: str) -> dict[str, Any]:
-    settings: dict[str, Any] = {}
-    for name, value in fields.items():
-        if value is None or name in ("credentials", "endpoint"):
-            continue
-        if isinstance(value, Mapping):
-            settings |= _public_settings(value, f"{prefix}.{name}")
-        else:
-            settings[f"{prefix}.{name}"] = _URL_SECRETS.sub("", value) if name in ("url", "store") else value
-    return settings
+    return {
+        path: _URL_SECRETS.sub("", value) if path.endswith((".url", ".store")) else value
+        for path, value in flat({"model": run.training.stored_spec.get("model")})
+        if not path.startswith(("model.credentials", "model.endpoint"))
+    }
 
 
 def rounds(directory: pathlib.Path, after: int) -> Iterator[round_history.Round]:

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from coordinator.models.training_view import Training
 from federation.system import durable
 from hanse.results import simulation_advice
 
@@ -93,3 +94,8 @@ def read(directory: Path) -> dict[str, Any]:
     except (OSError, ValueError):
         return {}
     return document if isinstance(document, dict) else {}
+
+
+def read_training(directory: Path) -> Training:
+    """Return the FederatedTraining in the file; an empty one before the run's start."""
+    return Training(read(directory).get("training") or {})

@@ -19,7 +19,6 @@ import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict
 from pathlib import Path
-from typing import Any
 
 from coordinator.models import run_outcome, training_status
 from federation.api import sentences
@@ -89,11 +88,6 @@ def outcome_of(
         phaseSeconds=training_status.phase_seconds(status),
         training=training,
     )
-
-
-def configuration(place: Path) -> dict[str, Any]:
-    """Return what the run in a results directory consisted of, from its model card; empty without a card."""
-    return dict(card(place).get("configuration", {}))
 
 
 def card(place: Path) -> cards.Card:

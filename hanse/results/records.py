@@ -46,8 +46,7 @@ def read(directory: Path) -> Record:
 def of_outcome(outcome: outcomes.Outcome) -> Record:
     """Return the record of a simulation that this process has just run."""
     directory = Path(outcome.results)
-    training = Training(live_status.read(directory).get("training") or {})
-    return Record(training, directory=directory, report=outcome)
+    return Record(live_status.read_training(directory), directory=directory, report=outcome)
 
 
 def of_simulations(session: Session) -> list[Record]:

@@ -7,7 +7,6 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from coordinator.models import divergence, training_status
-from coordinator.models.training_view import Training
 from federation.api.statuses.training_ending import NoticeReason
 from hanse.results import live_status
 from hanse.simulation.local import checkpoints
@@ -20,8 +19,7 @@ _KEY = re.compile(r"(.*[-_.])?(lr|learning[-_]?rate)", re.IGNORECASE)
 
 def has_diverged(run: Path) -> bool:
     """Whether a run's loss has exploded, or non-finite updates have ended it."""
-    training = Training(live_status.read(run).get("training") or {})
-    ending = training_status.read_ending(training.status)
+    ending = training_status.read_ending(live_status.read_training(run).status)
     has_failed_by_nan = bool(ending.remedy) and ending.has_notice(NoticeReason.UPDATES_NOT_FINITE)
     return has_failed_by_nan or divergence.read(ending) is not None
 

@@ -156,7 +156,8 @@ class LocalRun:
         continuation = "" if outcome.succeeded else self._continuation(outcome.is_unfinished)
         if outcome.state == outcomes.INTERRUPTED and not continuation:
             raise asyncio.CancelledError  # there is nothing to sum up
-        outcome.configuration = outcomes.configuration(self.directory) or scenario.configuration(self.plan)
+        of_model = outcomes.card(self.directory).get("configuration", {})
+        outcome.configuration = dict(of_model) or scenario.configuration(self.plan)
         if outcome.succeeded:
             outcome.dataUse = unused_data.report(self.plan)
         outcome.datasetWrites = fingerprints.list_dataset_writes(self.plan)

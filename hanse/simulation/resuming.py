@@ -7,7 +7,6 @@ import sqlite3
 from pathlib import Path
 
 from coordinator.models import training_status
-from coordinator.models.training_view import Training
 from federation.api import sentences, training
 from hanse.common.session import suggestions
 from hanse.common.session.errors import SimulationError
@@ -58,7 +57,7 @@ def _is_meant(place: Path | None, run: Path, checkpoint: checkpoints.Checkpoint)
 def _why_not(run: Path) -> str:
     if outcomes.is_running(run):
         return "it is still running"
-    phase = Training(live_status.read(run).get("training") or {}).phase
+    phase = live_status.read_training(run).phase
     cause = "its checkpoint is not among this user's files on this machine"
     if phase in training_status.FINAL_PHASES:
         cause = f"it has {phase.lower()}"

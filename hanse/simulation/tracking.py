@@ -12,7 +12,6 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from coordinator.models.training_view import Training
 from coordinator.tracker import export, mlflow_requests, run_files, wandb_export, worker
 from federation.api.training import TRACKER_PATTERN
 from hanse.apps.packages import cache
@@ -59,7 +58,7 @@ async def follow(results: Path, url: str, plan: scenario.Scenario) -> None:
         while True:
             began = time.monotonic()
             pause = INTERVAL_SECONDS
-            if Training(live_status.read(results).get("training", {})).started_at:
+            if live_status.read_training(results).started_at:
                 with contextlib.suppress(Failed, OSError):
                     await tracker.export(_build_request(results, url, configuration))
                 if not is_first:  # the first export also waits for MLflow to be imported

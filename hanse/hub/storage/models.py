@@ -144,5 +144,5 @@ def cards(
 def card_for_comparison(directory: Path) -> Card:
     """Return a card whose configuration also has what only a simulation knows: its partition and its data."""
     card, report = stored_models.read_card(directory), earlier_runs.read_report(directory)
-    inputs = {"partition": report.partition or None, "data": report.basis.get("data", "")[:12]}
+    inputs = {"partition": report.partition, "data": report.basis.get("data", "")[:12]}
     return {**card, "configuration": {**(card.get("configuration") or {}), **inputs}}

@@ -20,7 +20,6 @@ from pathlib import Path
 
 import pydantic
 
-from coordinator.models.training_view import Training
 from federation.models import round_history
 from federation.runtime import processes
 from federation.system import durable, interpreter, parent_death
@@ -73,7 +72,7 @@ def _save(left: _Record) -> None:
     # A reboot may have emptied the temporary directory, where any user can create that name again.
     if not left.state.is_dir() or left.state.stat().st_uid != os.getuid():
         return
-    training = Training(live_status.read(Path(left.checkpoint.results)).get("training") or {})
+    training = live_status.read_training(Path(left.checkpoint.results))
     _wait_for_rest(left.state)
     dataset_writes.finish(left.state)
     reached_round = max(training.status.current_round, left.checkpoint.round)
