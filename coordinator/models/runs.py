@@ -11,13 +11,14 @@ import functools
 import tomllib
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from coordinator.models import divergence, older_histories, training_status
 from coordinator.models.run_outcome import INTERRUPTED, Outcome
 from coordinator.models.training_view import Training
 from federation.api.statuses import ending_words, older_wording, training_ending
 from federation.api.statuses.reasons import TrainingPhase, TrainingReason
+from federation.api.training import Transfer
 from federation.apps import bundle
 from federation.models import app_metrics, round_history, stored_models
 from federation.models.cards import Card
@@ -35,6 +36,14 @@ class Notes:
 
     def added_to(self, earlier: Notes) -> Notes:
         return Notes(self.name or earlier.name, self.note or earlier.note, (*earlier.tags, *self.tags))
+
+
+class Totals(NamedTuple):
+    """What a run has cost. seconds: from its first round to its end; None until it has ended."""
+
+    seconds: float | None
+    bytes_up: int
+    bytes_down: int
 
 
 @dataclasses.dataclass(frozen=True)
@@ -116,6 +125,18 @@ class Record:
     @property
     def rounds(self) -> int:
         return int(self.report.rounds) if self.has_report else self.training.current_round
+
+    @property
+    def totals(self) -> Totals:
+        """The report comes first, because the status of a resumed simulation covers only its last part."""
+        report, status = self.report, self.training.status
+        if report.seconds and report.bytes:
+            return Totals(report.seconds.get("rounds", 0.0), report.bytes["up"], report.bytes["down"])
+        seconds = None
+        if status.started_at and status.completed_at:
+            seconds = (status.completed_at - status.started_at).total_seconds()
+        transfer = status.transfer or Transfer()
+        return Totals(seconds, transfer.bytes_up, transfer.bytes_down)
 
     # ---- metrics and settings ----
 

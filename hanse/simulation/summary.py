@@ -238,12 +238,12 @@ def _lines(
     yield from _describe_detections(run, is_brief=is_brief)
     yield from data_use.lines(_drop_details(use) if is_brief else use)
     yield from _privacy(run.report.privacy)
-    seconds, moved, count = run.report.seconds, run.report.bytes, run.report.rounds
+    seconds, totals, count = run.report.seconds, run.totals, run.rounds
     if count:
-        rounds = f"{seconds['rounds']:.1f} s for {count} round{'s' if count > 1 else ''}"
+        rounds = f"{totals.seconds:.1f} s for {count} round{'s' if count > 1 else ''}"
         yield "time", f"{seconds['start']:.1f} s to the first round, {rounds}"
         if not is_brief:
-            down, up = sentences.size(moved["down"]), sentences.size(moved["up"])
+            down, up = sentences.size(totals.bytes_down), sentences.size(totals.bytes_up)
             yield "sent", f"{down} to the edges, {up} back"
     else:
         yield "time", f"{seconds['total']:.1f} s, without a round"

@@ -274,8 +274,8 @@ class _Run:
         self.is_over = not runs
         record = dataclasses.replace(record.with_one_round(), has_exited=not runs)
         self.training, self._full_training = self._describe(record, has_model=files[2] is not None), None
-        # The list has the rows of all runs. A row that cannot be sent has to fail here.
-        json.dumps(self.training.row, allow_nan=False)
+        # The list has the rows of all runs. What cannot be sent has to fail here.
+        json.dumps([self.training.row, record.totals], allow_nan=False)
         self.fault = ""
         return True
 

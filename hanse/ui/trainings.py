@@ -179,7 +179,7 @@ def _build_row(entry: Entry) -> dict[str, Any]:
 
 def detail(entry: Entry, missed: Iterable[failure_cards.MissedReply] = ()) -> dict[str, Any]:
     """Return everything about a training but its curves. missed: from the history of its rounds."""
-    status = entry.training.status
+    status, totals = entry.training.status, entry.record.totals
     rounds, overview = status.round or RoundStatus(), summary(entry)
     report = failure_cards.describe(
         _causes(entry),
@@ -202,8 +202,8 @@ def detail(entry: Entry, missed: Iterable[failure_cards.MissedReply] = ()) -> di
         "memberships": [_describe_membership(entry, cluster) for cluster in status.clusters],
         "failures": report.cards,
         "appDirectory": failure_report.app_directory(entry.training.resource) if entry.place else "",
-        "transfer": status.transfer.stored() if status.transfer else {},
-        "phaseSeconds": training_status.phase_seconds(status),
+        "seconds": totals.seconds,
+        "transfer": {"bytesUp": totals.bytes_up, "bytesDown": totals.bytes_down},
         "model": _model(entry),
         "noise": _describe_noise(entry),
         "noiseSharing": status.privacy and status.privacy.message,

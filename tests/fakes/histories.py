@@ -135,6 +135,17 @@ def end(run: Path, count: int, kept_round: int | None = None) -> None:
     (run / outcomes.REPORT_FILE).write_text(json.dumps(report))
 
 
+def end_after_resume(run: Path) -> None:
+    """Write a run that took 46 s and moved 121 kB, of which its last part has 25 s and 61 kB."""
+    end(run, 20)
+    transfer = {"bytesUp": 30_000, "bytesDown": 31_000}
+    status(run, phase="Completed", completedAt="2026-12-22T10:00:30Z", transfer=transfer)
+    report = json.loads((run / outcomes.REPORT_FILE).read_text())
+    report["seconds"] = {"start": 4.0, "rounds": 46.0, "total": 50.0}
+    report["bytes"] = {"up": 60_000, "down": 61_000}
+    (run / outcomes.REPORT_FILE).write_text(json.dumps(report))
+
+
 def swept(run: Path, losses: Sequence[float], **run_config: Any) -> None:
     """Write a completed run of a sweep, with these losses in its rounds."""
     end(run, len(losses))

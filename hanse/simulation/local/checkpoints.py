@@ -60,7 +60,7 @@ class Checkpoint(pydantic.BaseModel, frozen=True):
     inputs: see `fingerprints`.
     first_model: spec.model.from with the file that it meant at the start.
     participants: the edges that had a slot. spare_edges: those above spec.clusters.maximum.
-    seconds, transferred: the sums of all parts of the run, as in `results.Outcome`.
+    seconds, phase_seconds, transferred: the sums of all parts of the run, as in `Outcome`.
     retry: the `spec.retry` with which it continues, which rises with each failure.
     temporary_state, janitor_pid: the state directory without --keep, and the process that may delete it.
     """
@@ -74,6 +74,7 @@ class Checkpoint(pydantic.BaseModel, frozen=True):
     participants: tuple[str, ...] = ()
     spare_edges: tuple[str, ...] = ()
     seconds: dict[str, float] = {}
+    phase_seconds: dict[str, float] = {}
     transferred: dict[str, int] = {}
     retry: int = 0
     temporary_state: Path | None = None

@@ -661,6 +661,8 @@ class Simulation:
         outcome.rounds = max(outcome.rounds, resumed.round)
         for name, seconds in resumed.seconds.items():
             outcome.seconds[name] = round(outcome.seconds[name] + seconds, 3)
+        for phase, seconds in resumed.phase_seconds.items():
+            outcome.phaseSeconds[phase] = round(outcome.phaseSeconds.get(phase, 0) + seconds, 3)
         for direction, count in resumed.transferred.items():
             outcome.bytes[direction] += count
 
@@ -684,6 +686,7 @@ class Simulation:
             ),
             spare_edges=resumed.spare_edges if resumed else tuple(spare_edges),
             seconds=outcome.seconds,
+            phase_seconds=outcome.phaseSeconds,
             transferred=outcome.bytes,
             retry=(resumed.retry if resumed else 0) + self._may_retry,
             temporary_state=None if self._options.keep else state,

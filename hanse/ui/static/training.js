@@ -223,14 +223,15 @@ export class TrainingPage {
   heading() {
     const { training } = this;
     const rounds = training.rounds ? `round ${training.round} of ${training.rounds}` : `round ${training.round}`;
-    const moved = (training.transfer.bytesUp ?? 0) + (training.transfer.bytesDown ?? 0);
+    const moved = training.transfer.bytesUp + training.transfer.bytesDown;
     const began = training.startedAt && new Date(training.startedAt);
-    const ended = training.endedAt ? new Date(training.endedAt) : training.isOver ? null : new Date();
+    const duration = (seconds) => words.duration(Math.max(seconds, 1));
     const facts = [
       training.round ? rounds : "",
       training.dataset && `dataset ${training.dataset}`,
       began && `started ${words.ago(began)}`,
-      began && ended && `${training.endedAt ? "took" : "running for"} ${words.duration(Math.max((ended - began) / 1000, 1))}`,
+      began && training.endedAt && `took ${duration(training.seconds)}`,
+      began && !training.endedAt && !training.isOver && `running for ${duration((new Date() - began) / 1000)}`,
       moved && `${words.bytes(moved)} moved`,
       training.place,
     ];

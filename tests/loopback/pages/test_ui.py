@@ -139,6 +139,18 @@ async def test_a_transfer_is_shown_beside_its_cluster(tmp_path: Path, tab: async
             ).to_be_visible()
 
 
+async def test_a_resumed_run_shows_the_totals_of_all_its_parts(tmp_path: Path, tab: async_api.Page) -> None:
+    """Without a report, as on a hub, the status has the totals."""
+    for name in ("resumed", "without-report"):
+        histories.end_after_resume(tmp_path / name)
+    (tmp_path / "without-report" / outcomes.REPORT_FILE).unlink()
+    async with serving(tmp_path, tab) as page:
+        for name, seconds, kilobytes in (("resumed", 46, 121), ("without-report", 25, 61)):
+            await tab.goto(page.address(run_directories.key_of(tmp_path / name)))
+            await expect(tab.locator(".heading")).to_contain_text(f"took {seconds} s")
+            await expect(tab.locator(".heading")).to_contain_text(f"{kilobytes}.0 kB moved")
+
+
 @pytest.mark.full
 async def test_text_of_clusters_stays_text(tmp_path: Path, tab: async_api.Page) -> None:
     """What an app or a cluster says is shown as it is, and runs nothing."""

@@ -80,8 +80,14 @@ def test_an_interrupted_run_resumes_to_the_same_model(study: Study, undisturbed:
     assert {path.name for path in running.files(study.user_state, "*.key")} == {"state.key", "audit.key"}
     study.release()
 
-    counting.ended_as(study.hanse(*printed_command(first)), undisturbed)
+    resumed = study.hanse(*printed_command(first))
 
+    counting.ended_as(resumed, undisturbed)
+    last_part = live_status.read(study.results)["training"]["status"]
+    assert resumed.report["bytes"]["up"] == first.report["bytes"]["up"] + last_part["transfer"]["bytesUp"]
+    for phase, seconds in first.report["phaseSeconds"].items():
+        total = seconds + float(last_part["phaseSeconds"][phase])
+        assert resumed.report["phaseSeconds"][phase] == pytest.approx(total, abs=0.001)
     rounds = [json.loads(line) for line in (study.results / "rounds.jsonl").read_text().splitlines()]
     assert [record["round"] for record in rounds] == [1, 2, 3, 4]
     assert {len(phase["clusters"]) for record in rounds for phase in record["phases"].values()} == {2}

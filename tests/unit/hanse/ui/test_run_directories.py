@@ -10,7 +10,7 @@ import pytest
 
 from coordinator.models.runs import Notes
 from hanse.results import outcomes, run_notes
-from hanse.ui import run_directories
+from hanse.ui import run_directories, trainings
 from tests.fakes import histories
 
 POLLS_PER_SECOND = 5
@@ -45,3 +45,13 @@ async def test_changes_among_many_finished_runs_appear(
     (tmp_path / "run-9" / outcomes.REPORT_FILE).write_text(json.dumps({"state": "Failed"}))  # in place
     listed = await list_after(12)
     assert (listed["run-7"], listed["run-9"]) == (("Completed", "baseline"), ("Failed", ""))
+
+
+async def test_a_resumed_run_has_the_totals_of_all_its_parts(tmp_path: Path) -> None:
+    histories.end_after_resume(tmp_path / "run")
+    runs = run_directories.Runs(tmp_path)
+    await runs.poll()
+    (entry,) = runs.all_trainings()
+    shown = trainings.detail(entry)
+    assert shown["transfer"] == {"bytesUp": 60_000, "bytesDown": 61_000}
+    assert shown["seconds"] == 46
