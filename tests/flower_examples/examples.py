@@ -55,7 +55,7 @@ EXAMPLES = {
     "my-awesome-app": Example(FASHION),
     "opacus": Example(CIFAR),
     "quickstart-catboost": Example(ADULT),
-    "quickstart-fastai": Example(MNIST),
+    "quickstart-fastai": Example(MNIST, bound="fastcore<1.13"),
     "quickstart-huggingface": Example(
         "stanfordnlp/imdb", _SMALL_BERT, run_config={"model-name": _SMALL_BERT}
     ),
