@@ -75,6 +75,7 @@ def run(source: Path, place: Path, example: examples.Example, endpoint: str, is_
     defaults = tomllib.loads(project.read_text())["tool"]["flwr"]["app"].get("config", {})
     rounds = {"num-server-rounds": 1} if "num-server-rounds" in defaults else {}
     settings = [f"--set=spec.app.runConfig.{k}={v}" for k, v in (rounds | dict(example.run_config)).items()]
+    settings += [f"--set=spec.{field}={value}" for field, value in example.spec.items()]
     with environments.of_app(Session(), app) as directory:
         for edge in edges.iterdir() if example.own_data else ():
             give_data(edge, example.own_data, directory)

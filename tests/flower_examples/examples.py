@@ -15,6 +15,7 @@ class Example:
 
     own_data: a dataset of which each edge gets a part on its disk, in the form that the example reads.
     pictures: a directory that the example downloads unless it is there. Made-up ones are declared instead.
+    spec: fields of the training that the example needs.
     bound: a dependency that the example's own code needs, and does not state.
     lacks: why no round is tried. is_locked: False if the lock would need a host that is no package index.
     """
@@ -23,6 +24,7 @@ class Example:
     model: str = ""
     edges: int = 2
     run_config: Mapping[str, object] = dataclasses.field(default_factory=dict)
+    spec: Mapping[str, object] = dataclasses.field(default_factory=dict)
     own_data: str = ""
     pictures: str = ""
     bound: str = ""
@@ -45,14 +47,16 @@ EXAMPLES = {
     "fedrag": Example(lacks="the corpora and indexes that its own script downloads and builds"),
     "fl-dp-sa": Example(MNIST, edges=7, run_config={"num-sampled-clients": 35}),
     "fl-tabular": Example(ADULT, bound="pandas<3"),
-    "flower-secure-aggregation": Example(CIFAR, edges=5, run_config={"timeout": 45.0}),
+    "flower-secure-aggregation": Example(  # one client drops out on purpose
+        CIFAR, edges=5, run_config={"timeout": 45.0}, spec={"round.minimumFraction": '"0.6"'}
+    ),
     "flowertune-llm": _GPU,
     "flowertune-llm-code": _GPU,
     "flowertune-llm-finance": _GPU,
     "flowertune-llm-general-nlp": _GPU,
     "flowertune-llm-medical": _GPU,
     "flowertune-vit": Example(lacks="weights that torchvision downloads from its own server"),
-    "my-awesome-app": Example(FASHION),
+    "my-awesome-app": Example(FASHION, spec={"clusters.minimum": 2}),
     "opacus": Example(CIFAR),
     "quickstart-catboost": Example(ADULT),
     "quickstart-fastai": Example(MNIST, bound="fastcore<1.13"),
@@ -62,7 +66,7 @@ EXAMPLES = {
     "quickstart-jax": Example(MNIST, run_config={"batch-size": 8}),
     "quickstart-lerobot": Example(lacks="a wheel of lerobot, which it takes from Git", is_locked=False),
     "quickstart-mlx": Example(MNIST, bound="mlx[cpu]"),
-    "quickstart-monai": Example(pictures="MedNIST", run_config={"batch-size": 8}),
+    "quickstart-monai": Example(pictures="MedNIST", run_config={"batch-size": 8}, bound="torch<2.11"),
     "quickstart-pandas": Example("scikit-learn/iris"),
     "quickstart-pennylane": Example(CIFAR),
     "quickstart-pytorch": Example(CIFAR),

@@ -292,3 +292,45 @@ def test_a_refused_array_leaves_the_apps_generator_and_shows_the_fix(tmp_path: p
     leaves = tracebacks.AppCode(substitute="withheld").describe(raised.value)
     assert "int64" not in leaves
     assert "num_batches_tracked" in host.advise_upgrade(None, ValueError(leaves))
+
+
+@pytest.mark.usefixtures("process")
+@pytest.mark.parametrize("promises_privacy", [False, True])
+def test_fresh_noise_is_noted_and_changes_the_apps_numbers_only_under_a_promise(
+    tmp_path: pathlib.Path, promises_privacy: bool
+) -> None:
+    """The hub can repeat a seed, and an app with a promise may draw further noise itself."""
+    (tmp_path / "state.key").write_bytes(b"north")
+    settings = {"state_key_file": tmp_path / "state.key", "node_config": {}, "app_directory": tmp_path}
+    generators = loading.create_randomness(
+        config.ClientConfig.model_construct(promises_privacy=promises_privacy, **settings)
+    )
+    later = set()
+    with generators.installed():
+        app_bits = np.random.get_bit_generator()
+        for _ in range(2):
+            np.random.seed(42)
+            add_noise_with_a_mod()
+            later.add(np.random.normal())
+        assert np.random.get_bit_generator() is app_bits
+    assert generators.protects
+    assert len(later) == (2 if promises_privacy else 1)
+
+
+@pytest.mark.usefixtures("process")
+def test_fresh_noise_restores_another_kind_of_generator(tmp_path: pathlib.Path) -> None:
+    with start(tmp_path, promises_privacy=False, app_directory=tmp_path):
+        usual = np.random.get_bit_generator()
+        np.random.set_bit_generator(np.random.PCG64(3))
+        try:
+            add_noise_with_a_mod()
+            assert np.random.normal() == np.random.RandomState(np.random.PCG64(3)).normal()
+        finally:
+            np.random.set_bit_generator(usual)
+
+
+@pytest.mark.usefixtures("process")
+def test_noise_between_the_turns_of_a_pool_follows_its_seed() -> None:
+    with randomness.watching():
+        np.random.seed(42)
+        assert np.allclose(add_noise_with_a_mod(), np.random.RandomState(42).normal(size=2000))

@@ -106,7 +106,27 @@ def test_a_reply_that_an_apps_grid_drops_is_not_awaited() -> None:
     assert send(Filter(Grid())) == NODES[1:]
 
 
-def test_pull_messages_refuses_both_names_of_its_parameter() -> None:
+def test_a_grid_behind_a_thin_wrapper_still_gets_its_call() -> None:
+    wrapper = OwnSend(Grid())
+    assert (send(Thin(wrapper)), wrapper.calls) == (NODES, ["send"])
+
+
+def test_a_pushed_message_has_the_id_that_the_app_gets() -> None:
+    class Checking(Thin):
+        def push_messages(self, messages):
+            ids = self.inner.push_messages(messages)
+            assert ids == [message.metadata.message_id for message in messages]
+            return ids
+
+    assert send(Checking(Grid())) == NODES
+
+
+def test_pull_messages_takes_one_of_the_two_names_of_its_parameter() -> None:
+    class Echo(Grid):
+        def _pull_arrived(self, message_ids):
+            return message_ids
+
+    assert Echo().pull_messages(["a"]) == Echo().pull_messages(message_ids=["a"]) == ["a"]
     with pytest.raises(TypeError, match="only one"):
         Grid().pull_messages([], message_ids=[])
 

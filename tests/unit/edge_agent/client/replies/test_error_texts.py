@@ -167,6 +167,17 @@ def test_the_fields_of_an_error_do_not_depend_on_a_text_that_stays(is_saved: boo
     assert len(set(errors)) == 1
 
 
+def test_a_saved_error_that_was_already_withheld_keeps_its_type() -> None:
+    saved = send(raise_error(KeyError(CELL)), SUBSTITUTE)
+    assert "KeyError" in error_texts.withhold_saved(saved, SUBSTITUTE).header.error.reason
+
+
+def test_a_saved_error_loses_the_fields_of_a_text_that_it_loses() -> None:
+    saved = send(raise_error(RuntimeError(CELL)), "")
+    saved.header.error.lacks_evaluation = True
+    assert not error_texts.withhold_saved(saved, SUBSTITUTE).header.error.lacks_evaluation
+
+
 def test_a_saved_reply_still_says_that_the_app_has_no_evaluation() -> None:
     saved = send(raise_error(ValueError(NO_FUNCTION)))
     error = error_texts.withhold_saved(saved, SUBSTITUTE).header.error
