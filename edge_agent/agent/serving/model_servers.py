@@ -381,6 +381,7 @@ class ModelServers:
             if record is None:
                 _log.warning("record of a model server not readable", name=claim["metadata"]["name"])
                 continue
+            record = dataclasses.replace(record, stateless=())  # the edge may have another default image now
             key = record.wanted.key
             server = self._servers.get(key)
             if server is not None:  # the hub's list arrived first

@@ -14,7 +14,7 @@ import numpy as np
 from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from federation.tables import exact_sums, measuring, reading, records, survey, usage, validation
+from federation.tables import exact_sums, measuring, reading, records, survey, usage
 from federation.tables.cells import Floats
 from federation.tables.disclosure import errors, training
 from federation.tables.disclosure.persons import Persons
@@ -38,7 +38,7 @@ def describe(message: Message, context: Context) -> Message:
 @app.train()
 def train(message: Message, context: Context) -> Message:
     """Send the sums from which the hub takes a step, or a model that was trained here, or both."""
-    weights, schema = _receive(message)
+    weights, schema = _receive(message, context)
     config: Mapping[str, Any] = message.content.config_records["config"]
     examples, withheld = _training_examples(context, schema)
     metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld, schema)})
@@ -65,14 +65,14 @@ def train(message: Message, context: Context) -> Message:
 def evaluate(message: Message, context: Context) -> Message:
     """Send the metrics of the held-out rows. With a reference, also how the two models differ on them."""
     arrays = message.content.array_records
-    weights, schema = _receive(message)
+    weights, schema = _receive(message, context)
     division = _divide(context.node_config, context, schema)
     examples, reference = division.held_out, None
     predictions = predicted(weights, examples.features, schema)
     if "reference" in arrays:
         reference = predicted(records.unpack(arrays["reference"])[0], examples.features, schema)
     if options.are_on(context.run_config):
-        metrics = validation.measure(predictions, division, schema, reference)
+        metrics = options.import_validation().measure(predictions, division, schema, reference)
     else:
         metrics = measuring.measure(predictions, examples.targets, schema, division.clusters, reference)
     reply = RecordDict({"metrics": MetricRecord(metrics)})
@@ -84,7 +84,7 @@ def evaluate(message: Message, context: Context) -> Message:
 @app.query("scores")
 def count_scores(message: Message, context: Context) -> Message:
     """Send the histograms of `evaluate`. Masks add up the arrays of a query, but not of an evaluation."""
-    weights, schema = _receive(message)
+    weights, schema = _receive(message, context)
     examples = _divide(context.node_config, context, schema).held_out
     scores = examples.count_scores(predicted(weights, examples.features, schema), schema)
     return Message(RecordDict({survey.SUMS: records.of({"scores": scores})}), reply_to=message)
@@ -96,7 +96,8 @@ def predicted(weights: records.Weights, inputs: Floats, schema: Schema) -> Float
     return model.probabilities(weights, inputs) if schema.classes else model.numbers(weights, inputs)
 
 
-def _receive(message: Message) -> tuple[records.Weights, Schema]:
+def _receive(message: Message, context: Context) -> tuple[records.Weights, Schema]:
+    options.read(context.run_config, context.node_config)  # an older Hanse stops here, and says why
     return records.unpack(sums.read_model(message))
 
 

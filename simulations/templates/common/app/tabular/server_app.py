@@ -12,7 +12,7 @@ from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
 from federation.apps.errors import NoResult
-from federation.tables import exact_sums, measuring, reading, records, survey, usage, validation
+from federation.tables import exact_sums, measuring, reading, records, survey, usage
 from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
 
@@ -60,8 +60,8 @@ class Strategy(FedAvg):
             self.weights, self.schema = records.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")
             self.schema = self.answers.continue_from(self.schema)
-        if options.are_on(self.config) or self.schema.threshold:
-            self.schema = validation.apply_threshold(self.schema, self.settings)
+        if options.are_on(self.config) or getattr(self.schema, "threshold", None):
+            self.schema = options.import_validation().apply_threshold(self.schema, self.settings)
         if self.config["first-model-is-reference"]:
             self.reference, self.weights = self.weights, {}
         self.weights = self.weights or self.new_weights()
@@ -227,7 +227,7 @@ class Strategy(FedAvg):
         predictions = client_app.predicted(self.weights, features.matrix(table, self.schema), self.schema)
         measured = measuring.measure(predictions, targets, self.schema, np.arange(len(targets)))
         if options.are_on(self.config):
-            measured = validation.center_r2(measured, targets)
+            measured = options.import_validation().center_r2(measured, targets)
         metrics = measuring.pooled([measured], self.schema, 1, self.positive)
         if self.positive is not None:
             scores = measuring.histograms(predictions, targets, self.schema)
@@ -236,7 +236,7 @@ class Strategy(FedAvg):
 
     def to_record(self, metrics: dict[str, Any]) -> MetricRecord:
         if options.are_on(self.config):
-            metrics = validation.complete(metrics, self.settings)
+            metrics = options.import_validation().complete(metrics, self.settings)
         return MetricRecord(metrics)
 
     def test_table(self) -> reading.Table | None:

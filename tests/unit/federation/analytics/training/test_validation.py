@@ -261,7 +261,7 @@ def test_the_time_keeps_its_cycles_and_loses_its_trend(tmp_path: Path, app: Any)
     assert len(np.unique(features.round(6), axis=0)) == 168
 
     weights = {"coef": np.arange(4.0)[None], "intercept": np.zeros(1)}
-    predictor = app.serve.load(records.pack(weights, schema))
+    predictor = app.serve.load(records.pack(weights, schema), {"time": "stamp"})
     first, second = predictor({"stamp": np.array(["2026-03-02 05:00", "20310303T050000Z"])})["y"]  # Mondays
     assert first == pytest.approx(second)
     with pytest.raises(ValueError, match="stamp needs a date"):
