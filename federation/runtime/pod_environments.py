@@ -22,8 +22,9 @@ async def read(api: stores.Store, home_namespace: str, namespace: str) -> pod_de
     home_namespace: that of the coordinator or the agent; empty if there is none.
     """
     limit_ranges: list[client.Object] = []
-    for limit_range in (await api.list("LimitRange", namespace)).items:
-        limit_ranges += limit_range["spec"].get("limits") or ()
+    with contextlib.suppress(errors.Forbidden):  # a user's own role may not allow it
+        for limit_range in (await api.list("LimitRange", namespace)).items:
+            limit_ranges += limit_range["spec"].get("limits") or ()
     return pod_defaults.Environment(await read_defaults(api, home_namespace), tuple(limit_ranges))
 
 

@@ -3,9 +3,20 @@
 import re
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 
-TESTS = {
+TESTS_OF_0_14 = {
+    "flwr>=1.46": "test_the_advised_requirement_replaces_a_locked_flower_1_42",
+    "out of the `ArrayRecord`": "test_an_integer_array_under_flowers_clipping_gets_the_fix",
+    "2147483647": "test_a_constant_that_flower_has_removed_gets_its_value",
+    "train_metrics_clientapp": "test_a_round_without_any_rows_changes_nothing",
+    "`dependencies`": "test_mcp_constrains_no_app",
+    "`knownMembers`": "test_a_new_edge_refuses_a_rule_without_known_members",
+    "run on 0.13.0": "test_a_begun_training_continues_after_the_upgrade_and_a_restart",
+}
+TESTS_OF_0_13 = {
     "`approval: Automatic`": "test_a_training_waits_once_its_rule_no_longer_says_automatic",
     "`--yes`": "test_a_pipe_at_a_terminal_approves_nothing",
     "`knownMembers`": "test_only_a_stored_rule_may_omit_known_members",
@@ -36,24 +47,26 @@ TESTS = {
     "`.gitignore`": "test_the_copy_of_an_app_ignores_what_the_original_ignores",
     "seed inside `fit`": "test_a_scripts_seed_decides_its_split_but_not_the_noise",
 }
-"""The test that takes a step, by words that only this step has."""
+TESTS = {"0.14.0": TESTS_OF_0_14, "0.13.0": TESTS_OF_0_13}
+"""By version: the test that takes a step, by words that only this step has."""
 
 
-def read_steps() -> list[str]:
-    """Return the last cell of each row in the changelog's first table, unless that row has no step."""
-    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+def read_steps(version: str) -> list[str]:
+    """Return the last cell of each row in a version's first table, unless that row has no step."""
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8").partition(f"\n## {version}\n")[2]
     _header, _rule, *rows = re.findall(r"(?m)(?:^\|.*\n)+", changelog)[0].splitlines()
     steps = [row.split("|")[-2].strip() for row in rows]
     return [step for step in steps if step != "None."]
 
 
-def test_each_step_has_an_entry_and_each_entry_one_step() -> None:
-    steps = read_steps()
-    assert [step for step in steps if not any(words in step for words in TESTS)] == []
-    assert [words for words in TESTS if sum(words in step for step in steps) != 1] == []
+@pytest.mark.parametrize("version", TESTS)
+def test_each_step_has_an_entry_and_each_entry_one_step(version: str) -> None:
+    steps, tests = read_steps(version), TESTS[version]
+    assert [step for step in steps if not any(words in step for words in tests)] == []
+    assert [words for words in tests if sum(words in step for step in steps) != 1] == []
 
 
 def test_the_listed_tests_exist() -> None:
     sources = (file.read_text("utf-8") for file in (ROOT / "tests").rglob("test_*.py"))
     defined = {name for source in sources for name in re.findall(r"def (test_\w+)", source)}
-    assert set(TESTS.values()) - defined == set()
+    assert {name for tests in TESTS.values() for name in tests.values()} - defined == set()

@@ -157,7 +157,7 @@ print(json.dumps([tests, {case.node_id: case.lane for case in cases}]))
     done = subprocess.run([sys.executable, "-c", program], cwd=promises.ROOT, capture_output=True, text=True)
     assert done.returncode == 0, done.stderr
     tests, lanes = json.loads(done.stdout)
-    assert all(tests.values())
+    assert [name for name in tests if not tests[name]] == [parts.NEWEST_FLOWER]  # it is a target of make
     assert {lanes[test] for test in tests.pop(parts.CI)} == set(run_tests.LANES)
     long_tests = [test for test, lane in lanes.items() if lane == run_tests.RELEASE]
     assert sorted(test for part in tests.values() for test in part) == sorted(long_tests)

@@ -57,3 +57,18 @@ def test_a_flower_that_fails_an_essential_check_leaves_the_earlier_lock(tmp_path
     with pytest.raises(Refused, match=r"Flower 1\.99\.0.*noise hooks.*known to work is 1\.47"):
         locking.write(session, app)
     assert (app / locks.FILE).read_bytes() == earlier
+
+
+@pytest.mark.slow
+def test_the_advised_requirement_replaces_a_locked_flower_1_42(tmp_path, session, index) -> None:
+    other_flowers.publish(index)
+    app = write_app(tmp_path, "flwr>=1.99", "curves")
+    locking.write(session, app)
+    file = app / locks.FILE
+    file.write_text(file.read_text().replace("1.99.0", "1.42.0"))
+    write_app(tmp_path, "flwr>=1.42", "curves")
+    locking.ensure(session, app, IMAGES)
+    assert locking.check(app).flower.version == "1.42.0", "an upgrade of Hanse leaves the lock"
+
+    write_app(tmp_path, "flwr>=1.46", "curves")
+    assert locking.write(session, app).versions == {"curves": "1.0"}
