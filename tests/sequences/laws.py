@@ -37,7 +37,7 @@ DECISIONS = ("ImageNotAllowed", "FirstModelMissing", "FirstModelUnusable")
 
 
 def _spec(training: Training) -> training_api.FederatedTrainingSpec:
-    return training_api.read_spec(training.spec)[0]
+    return training_api.read_spec(training.stored_spec)[0]
 
 
 def _story(training: Training) -> str:

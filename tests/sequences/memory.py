@@ -52,8 +52,8 @@ class Memory:
 
     def note_spec(self, training: Training, now: float) -> None:
         history = self.quorums[training.namespace, training.name]
-        fraction = fractions.Fraction(training.spec.get("round", {}).get("minimumFraction", "0"))
-        quorum = Quorum(training.spec["clusters"]["minimum"], fraction, now)
+        fraction = fractions.Fraction(training.stored_spec.get("round", {}).get("minimumFraction", "0"))
+        quorum = Quorum(training.stored_spec["clusters"]["minimum"], fraction, now)
         if history and (history[-1].minimum, history[-1].fraction) == (quorum.minimum, quorum.fraction):
             return
         if history:

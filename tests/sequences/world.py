@@ -112,9 +112,9 @@ class World:
             deadlines = ("activeDeadlineSeconds", "preRunningDeadlineSeconds")
             suffered = self.memory.suffered[training.uid]
             suffered |= faults | {
-                field for field in deadlines if training.spec.get(field, math.inf) <= age + 1
+                field for field in deadlines if training.stored_spec.get(field, math.inf) <= age + 1
             }
-            clusters = training.spec["clusters"]
+            clusters = training.stored_spec["clusters"]
             if any(clusters.get("selector", {}).values()) or clusters.get("maximum", 3) < len(EDGES):
                 suffered.add("deselected")
         self._looked_at = self.now()

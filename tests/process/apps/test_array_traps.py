@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 
 import numpy as np
@@ -93,8 +94,9 @@ def test_counts_that_differ_between_edges_get_no_warning() -> None:
 def test_integers_under_differential_privacy_get_a_warning(dtype: type, warnings: int) -> None:
     counts, traps = np.full(1000, 7, dtype), array_traps.Traps()
     sent = ArrayRecord({"counts": Array(counts)})
-    differential_privacy.add_gaussian_noise_inplace([counts], 0.1)
-    assert (counts == 7).all() == bool(warnings), "Flower's noise leaves integers as they are"
+    with pytest.raises(ValueError, match="floating-point") if warnings else contextlib.nullcontext():
+        differential_privacy.add_gaussian_noise_inplace([counts], 0.1)
+    assert (counts == 7).all() == bool(warnings), "Flower adds no noise to integers"
 
     traps.adds_noise = True
     traps.record_sent(sent)
