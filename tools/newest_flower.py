@@ -37,7 +37,8 @@ def main(version: str) -> None:
         project = Path(shutil.copytree(EXAMPLE, Path(scratch, "hospitals")))
         _, expected = simulate(project)
         file = project / "app/pyproject.toml"
-        file.write_text(re.sub(r'"flwr\b[^"]*"', f'"flwr=={version}"', file.read_text()))
+        requirement = f'dependencies = ["flwr=={version}"]'  # it brings numpy, which the example needs too
+        file.write_text(re.sub(r"(?m)^dependencies = .*", requirement, file.read_text()))
         subprocess.run([*HANSE, "app", "lock", str(file.parent)], check=True)
         used, model = simulate(project)
     if used != version:
