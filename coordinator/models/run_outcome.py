@@ -101,5 +101,5 @@ class Outcome:
 
 def read(report: Mapping[str, Any]) -> Outcome:
     """Return the outcome in a report.json of any release. Damaged values raise when they are used."""
-    names = (known.name for known in fields(Outcome))
+    names = (outcome_field.name for outcome_field in fields(Outcome))
     return Outcome(**{name: report[name] for name in names if report.get(name) is not None})

@@ -88,7 +88,7 @@ PATCHES: Final = (
     ),
     Use("flwr.supercore.differential_privacy", ("add_gaussian_noise_inplace",), Check.NOISE),
     Use("flwr.compat.common.dp", ("add_gaussian_noise",), Check.OLDER_API),
-    # That of each private strategy is wrapped too; see `randomness.NOISY_STRATEGIES`.
+    # The constructors of `randomness.NOISY_STRATEGIES` are wrapped in the same way as this one.
     Use("flwr.server.workflow", ("SecAggPlusWorkflow.__init__",), Check.NOISE),
     Use("flwr.server", ("start_server",), None),
     Use("flwr.compat.server.app", ("start_server",), None),
