@@ -21,6 +21,8 @@ from federation.flower import host
 MAXIMUM_CAUSES = 8
 """How many different errors of ClientApps follow the sentence of a failed training."""
 
+_OF_LOST_REPLIES = (reasons.TrainingReason.QUORUM_LOST, reasons.TrainingReason.REPLY_STOPPED)
+
 
 class Endings:
     """Describes each way in which a ServerApp can end."""
@@ -70,7 +72,7 @@ class Endings:
         # A gate does not tell why it has stopped an update, and an app may crash on the error that replaces
         # one. In both cases, the round rules could not choose the remedy.
         has_crashed = finished.reason == reasons.TrainingReason.SERVER_APP_FAILED
-        if unused and (has_crashed or finished.reason == reasons.TrainingReason.QUORUM_LOST):
+        if unused and (has_crashed or finished.reason in _OF_LOST_REPLIES):
             has_exploded = diverged is not None and not has_known_cause
             if has_exploded or (has_crashed and not_finite):
                 return dataclasses.replace(finished, remedy=refusal_remedies.LOWER_LEARNING_RATE)

@@ -163,6 +163,8 @@ class AgentConfig(pydantic.BaseModel):
     """The log file of clients that are processes; empty: one for each in the state directory."""
     client_files: pathlib.Path | None = None
     """In a simulation: where the files that a ClientApp writes are copied, if its dataset names no place."""
+    reply_forms: pathlib.Path | None = None
+    """In a simulation: where clients leave the forms of their replies."""
     gate_log: pathlib.Path | None = None
     """The log file of a gate that is a process; empty: one in the state directory."""
     owner_report: pathlib.Path | None = None

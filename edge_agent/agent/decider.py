@@ -8,12 +8,13 @@ import functools
 from collections.abc import Callable, Sequence
 
 from edge_agent.agent import backends, lifecycle
-from edge_agent.agent.clients import setups
+from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import begun_trainings, revisions
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.sample_and_aggregate import admission
-from edge_agent.policy import combining, decision, idle_clients
+from edge_agent.gate.filtering import approval_counts
+from edge_agent.policy import combining, decision, idle_clients, shortfalls
 from federation.api.statuses import reasons
 from federation.telemetry import logs
 from federation.wire.messages import assignments
@@ -94,7 +95,8 @@ class Decider:
         # 2. The rules decide. The backend and the privacy budget can only restrict their decision.
         now = self._now()
         eventual = functools.partial(combining.decide_after_waiting, request, self.declared.policies, now)
-        decided = self._backend.restrict(assignment, self.declared.decide(request, now), eventual)
+        decided = self._check_statement(assignment, request, self.declared.decide(request, now))
+        decided = self._backend.restrict(assignment, decided, eventual)
         decided = self.admission.restrict(assignment, request, decided, offer.protection, competing)
         if isinstance(decided, decision.Allowed):
             decided = idle_clients.restrict(self._cluster, decided, keeps_state=self._backend.keeps_state)
@@ -115,6 +117,24 @@ class Decider:
         return dataclasses.replace(
             decided, setup=setup, data_revision=revision.number, is_unchecked=is_unchecked
         )
+
+    def _check_statement(
+        self, assignment: assignments.Checked, request: decision.Request, decided: decision.Decision
+    ) -> decision.Decision:
+        """Add what the rules alone do not know: who can change them, and what is left of an approval."""
+        if (
+            isinstance(decided, decision.Waiting)
+            and decided.reason is reasons.ClusterReason.RELEASE_TOO_NARROW
+        ):
+            if self._backend.is_simulated:  # its rules are copies, which nobody changes
+                return decision.Refused(decided.reason, decided.rule, decided.message)
+        elif isinstance(decided, decision.Allowed) and decided.approval and request.statement:
+            name = client_workloads.make_name(assignment.uid, assignment.name)
+            used = approval_counts.read_before_start(
+                self._backend.gate.state_directory, decided.approval, name
+            )
+            return shortfalls.check_allowance(request, decided, used) if used else decided
+        return decided
 
     def build_request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
         request = decision.read_request(

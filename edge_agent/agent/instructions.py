@@ -67,6 +67,7 @@ class Report:
     message: str
     log_tail: tuple[str, ...] = ()
     losses: tuple[str, ...] = ()
+    withheld_metrics: tuple[str, ...] = ()
 
 
 Task = FetchBundle | RequestCertificate | DropCertificate | StartClient | StopClient | Discard

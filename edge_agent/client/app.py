@@ -25,7 +25,7 @@ from edge_agent.client.connection import app_output, link
 from edge_agent.client.health import device_errors, garbage, hangs
 from edge_agent.client.local_results import kept_models, results
 from edge_agent.client.ranks import app_launchers, group
-from edge_agent.client.replies import error_texts, reply_check
+from edge_agent.client.replies import error_texts, form_recorder, reply_check
 from edge_agent.client.scripts import restarts
 from edge_agent.client.state import saved_state
 from federation.api.statuses import reasons
@@ -155,7 +155,10 @@ class Client:
             loaded.declared_records,
             is_in_image=loading.locate_directory(config) is None,
         )
-        app = watchdog.around(check.around(device_errors.guard(kept_models.for_services(app, config))))
+        app = form_recorder.around(
+            device_errors.guard(kept_models.for_services(app, config)), config.forms_directory
+        )
+        app = watchdog.around(check.around(app))
         if ranks is None:
             app = app_launchers.guard(app, loading.locate_directory(config))
         else:

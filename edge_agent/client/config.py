@@ -141,6 +141,8 @@ class ClientConfig(pydantic.BaseModel):
     """
     files_directory: pathlib.Path | None = None
     """Where a simulation wants the files that the app writes, if there is no `results_directory`."""
+    forms_directory: pathlib.Path | None = None
+    """Where a simulation wants the forms of the replies."""
     state_key_file: pathlib.Path | None = None
     """The key that encrypts the app's saved state and replies; None: nothing is saved."""
     closed_addresses: tuple[str, ...] = ()

@@ -25,6 +25,8 @@ from federation.telemetry import logs
 _log = logs.get_logger(__name__)
 
 SERVER = "server"
+SPOOL, TALLY = "spool", "tally.json"
+"""In the durable files of a route that filters: the directory of its messages, and its counts there."""
 _FILE = "route.json"
 
 

@@ -33,6 +33,7 @@ from edge_agent.policy import (
     kept_approvals,
     rules,
     selection,
+    shortfalls,
     verdicts,
 )
 from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use, Waiting
@@ -98,11 +99,18 @@ def _decide_without_halts(
             allowing.append(rule)
         else:
             obstacles.append(obstacle)
-    if not allowing:
-        return _report_closest_rule(request, obstacles)
+    if not allowing and isinstance(closest := _report_closest_rule(request, obstacles), Refused):
+        return closest
     # 3. Every rule that selects the training adds its protections.
     binding = [rule for rule in permitting if selection.binds(request, rule, now)]
-    return grants.build_grant(request, allowing, binding, now)
+    decided = grants.build_grant(request, allowing, binding, now) if allowing else closest
+    # 4. Nobody is asked or kept waiting for a training that the gate would not carry to its end.
+    filtering = next((rule for rule in binding if rule.release is not None), None)
+    if isinstance(decided, Refused) or filtering is None:
+        return decided
+    candidates = allowing or [obstacle.rule for obstacle in obstacles if obstacle.finding.waits]
+    needs_approval = all(rule.manual_approval for rule in candidates)
+    return shortfalls.find(request, filtering, needs_approval=needs_approval) or decided
 
 
 def _find_veto(request: Request, ordered: Sequence[rules.Rule], now: dt.datetime) -> Refused | None:

@@ -14,7 +14,7 @@ from edge_agent.policy import (
 )
 from edge_agent.policy.privacy import budget
 from federation.api.fields import queues
-from federation.api.owner_rules import app_packages, approvals, dataset_privacy
+from federation.api.owner_rules import app_packages, approvals, dataset_privacy, statements
 from federation.api.owner_rules import release as release_api
 from federation.api.statuses import reasons
 from federation.apps import signatures
@@ -45,6 +45,7 @@ class Request:
     predictor: the function that a model server is to call instead of the app's own.
     packages: what the app's lock brings; None if it brings nothing.
     kept_rules: policy and name of each rule whose approval this work keeps; see `kept_approvals`.
+    statement: what the hub says that this app's replies need; see `shortfalls`.
     """
 
     hub: str
@@ -74,6 +75,7 @@ class Request:
     processes: int = 1
     idle_seconds: int = 0
     kept_rules: tuple[tuple[str, str], ...] = ()
+    statement: statements.Statement | None = None
 
     @property
     def sorted_run_config(self) -> str:
@@ -177,7 +179,14 @@ class Allowed:
 
     def list_losses(self, needs: rule_losses.Needs) -> tuple[rule_losses.Loss, ...]:
         """Return what these terms take away from a training."""
-        return rule_losses.find(needs, self.release, has_all_metrics=self.owners_release is None)
+        losses = rule_losses.find(needs, self.release, has_all_metrics=self.owners_release is None)
+        # A private dataset always clips, and the status describes its noise elsewhere.
+        return tuple(
+            loss for loss in losses if self.privacy is None or loss is not rule_losses.Loss.EXACT_UPDATES
+        )
+
+    def list_withheld_metrics(self, needs: rule_losses.Needs) -> tuple[str, ...]:
+        return rule_losses.list_withheld_metrics(needs, self.owners_release)
 
     @property
     def owners_release(self) -> release_api.Release | None:
@@ -249,4 +258,5 @@ def read_request(
         creator=assignment.creator,
         processes=assignment.processes,
         idle_seconds=assignment.idle_seconds,
+        statement=assignment.current_statement,
     )

@@ -40,7 +40,10 @@ _OF_TRAINING = re.compile(r"""\bkind["']?\s*:\s*["']?FederatedTraining""")
 
 TRAINING_FILE = "training.yaml"
 KUSTOMIZATION_NAMES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
+ONLY_FOR_KUBECTL = "hanse.dev/only-for-kubectl"
+"""Annotates a kustomization that adapts a directory to kubectl. Hanse reads the directory without it."""
 _KUSTOMIZATION_FIELDS = ("apiVersion", "kind", "resources", "configMapGenerator")
+_OF_KUBECTL = re.compile(rf"^\s+{re.escape(ONLY_FOR_KUBECTL)}:", re.MULTILINE)
 _GENERATOR_FIELDS = ("name", "namespace", "files", "literals", "options")
 
 
@@ -283,10 +286,10 @@ def _directory(path: Path, root: Path, outer: tuple[Path, ...]) -> Iterator[Load
             _source(path, root), "", "", "resources", "the directory includes itself"
         )
     kustomization = next((path / name for name in KUSTOMIZATION_NAMES if (path / name).is_file()), None)
-    if kustomization is not None:
+    if kustomization is not None and not _mentions(kustomization, _OF_KUBECTL):
         yield from _kustomized(kustomization, root, (*outer, resolved))
         return
-    files = manifest_files(path)
+    files = [file for file in manifest_files(path) if file != kustomization]
     if not files:
         problem = "has no manifest in a *.yaml, *.yml or *.json file"
         raise UnreadableManifest(_source(path, root) or str(path), "", "", "", problem)

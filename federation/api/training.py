@@ -17,6 +17,7 @@ from federation.api import meta
 from federation.api.fields import model_urls
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
+from federation.api.owner_rules.statements import Statement
 from federation.api.statuses import older_statuses
 from federation.api.statuses.reasons import ClusterState, TrainingPhase
 from federation.api.statuses.training_ending import Ending
@@ -1076,6 +1077,15 @@ class FederatedTrainingSpec(ApiModel):
         Doc(
             "tells data owners what their data is used for. Their rules can match it, and their audit logs "
             "record it. An update restarts the clients and requires new approvals.",
+            Change.ANY_TIME,
+        ),
+    ] = None
+    statement: Annotated[
+        Statement | None,
+        Doc(
+            "describes what the replies need from an egress policy. `hanse handout` writes it. An edge whose "
+            "rule would stop a reply or leave an array unchanged waits before it asks its owner. A statement "
+            "never lets more leave than the rule does.",
             Change.ANY_TIME,
         ),
     ] = None

@@ -51,6 +51,7 @@ class Reply:
     data_revision: how often the cluster's data had changed during the training, by the edge's word.
     is_unchanged: all its arrays are ones that the cluster was sent. See `unchanged_replies`.
     is_repeated: its arrays are those of the cluster's previous training reply to the same aggregator process.
+    messages: how many the cluster was sent in this phase.
     """
 
     outcome: str = ""
@@ -71,6 +72,7 @@ class Reply:
     data_revision: int = 0
     is_unchanged: bool = False
     is_repeated: bool = False
+    messages: int = 1
 
 
 @dataclasses.dataclass(frozen=True)
@@ -212,6 +214,7 @@ _REPLY_KEYS: Final = {
     "data_revision": "dataRevision",
     "is_unchanged": "unchanged",
     "is_repeated": "repeated",
+    "messages": "messages",
 }
 
 _NO_REPLY: Final = Reply()
@@ -304,6 +307,7 @@ def _reply(document: Mapping[str, Any]) -> Reply:
         lists=_lists(document.get("lists", {})),
         is_unchanged=document.get("unchanged") is True,
         is_repeated=document.get("repeated") is True,
+        messages=int(document.get("messages", 1)),
     )
 
 

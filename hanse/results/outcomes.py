@@ -39,7 +39,10 @@ CARD_FILE = stored_models.CARD
 APP_FILE = stored_models.APP
 CURVE_FILE = "curve.png"
 REPORT_FILE = "report.json"
+REPLIES_FILE = "replies.json"
 LOGS = "logs"
+FORMS = f"{LOGS}/forms"
+"""Where clients leave what becomes REPLIES_FILE."""
 AUDIT_LOGS = f"{LOGS}/audit"
 FILES = written_files.DIRECTORY
 EDGE_FILES = "edges"

@@ -668,6 +668,19 @@ spec:
                           type: array
                           x-kubernetes-list-type: set
                           nullable: true
+                        integerMetrics:
+                          description: integerMetrics are those of metricNames that leave as integers, such as a
+                            count of steps. A reply in which one has a fraction is stopped. All other metrics leave
+                            as floats, as do those of a private dataset. Limited to 4000 items. Can be updated at
+                            any time.
+                          items:
+                            maxLength: 253
+                            minLength: 1
+                            type: string
+                          maxItems: 4000
+                          type: array
+                          x-kubernetes-list-type: set
+                          nullable: true
                         metricDecimals:
                           description: metricDecimals is the number of decimal places to which metrics are rounded.
                             Defaults to 4. Must be between 0 and 15. Can be updated at any time.

@@ -262,6 +262,91 @@ spec:
                 maxLength: 300
                 minLength: 1
                 type: string
+              statement:
+                description: statement describes what the replies need from an egress policy. `hanse handout` writes
+                  it. An edge whose rule would stop a reply or leave an array unchanged waits before it asks its
+                  owner. A statement never lets more leave than the rule does. Can be updated at any time.
+                properties:
+                  appDigest:
+                    description: appDigest is the digest of the app that it describes. For any other app, edges
+                      only warn. Required. Limited to 71 characters. Can be updated at any time.
+                    maxLength: 71
+                    pattern: ^sha256:[0-9a-f]{64}$
+                    type: string
+                  arrays:
+                    description: arrays are the names of the arrays in replies to train messages, or * for all of
+                      them. Limited to 256 items. Can be updated at any time.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 256
+                    type: array
+                    x-kubernetes-list-type: set
+                  arrayBytes:
+                    description: arrayBytes is the size of these arrays' values in the largest reply. Defaults to
+                      0. Must be between 0 and 9007199254740992. Can be updated at any time.
+                    default: 0
+                    maximum: 9007199254740992
+                    minimum: 0
+                    type: integer
+                    format: int64
+                  repliesPerRound:
+                    description: repliesPerRound is the most replies that an edge sends in a round. Defaults to
+                      0. Must be between 0 and 10000000. Can be updated at any time.
+                    default: 0
+                    maximum: 10000000
+                    minimum: 0
+                    type: integer
+                    format: int32
+                  otherReplies:
+                    description: otherReplies is the number of further replies, which does not depend on the rounds.
+                      Defaults to 0. Must be between 0 and 10000000. Can be updated at any time.
+                    default: 0
+                    maximum: 10000000
+                    minimum: 0
+                    type: integer
+                    format: int32
+                  metricNames:
+                    description: metricNames are the metrics in the replies. Limited to 4000 items. Can be updated
+                      at any time.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 4000
+                    type: array
+                    x-kubernetes-list-type: set
+                  lastRoundMetrics:
+                    description: lastRoundMetrics are those of metricNames that are needed only in the last round.
+                      Limited to 4000 items. Can be updated at any time.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 4000
+                    type: array
+                    x-kubernetes-list-type: set
+                  integerMetrics:
+                    description: integerMetrics are those of metricNames that the ServerApp expects as integers.
+                      Limited to 4000 items. Can be updated at any time.
+                    items:
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    maxItems: 4000
+                    type: array
+                    x-kubernetes-list-type: set
+                  metricRecord:
+                    description: metricRecord is the name of the MetricRecord in the replies. Defaults to "metrics".
+                      Limited to 253 characters. Can be updated at any time.
+                    default: metrics
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - appDigest
+                type: object
               clusters:
                 description: clusters specifies which clusters participate, and how many. Updates take effect in
                   the next round.

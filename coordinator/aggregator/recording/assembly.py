@@ -66,6 +66,12 @@ class _Phase:
     pooled: Mapping[str, metric_noise.Term] = dataclasses.field(default_factory=dict)
     """The metrics that the hub has read only as a sum over the clusters."""
 
+    def count_message(self, cluster: str, sent_at: float | None) -> _Reply:
+        """Return the part of a cluster that gets a message."""
+        if cluster in self.clusters:
+            self.clusters[cluster].add(messages=1)
+        return self.clusters.setdefault(cluster, _Reply(sent_at))
+
     def compute_intervals(self) -> dict[str, metric_noise.Limits]:
         noisy = {*self.pooled, *(name for reply in self.clusters.values() for name in reply.noise or ())}
         return {
@@ -223,7 +229,7 @@ class Assembler:
         phase = self._phase(name, at)
         for message_id, cluster in messages.items():
             if cluster:  # otherwise the node is unknown
-                self._open[message_id] = _Open(name, cluster, phase.clusters.setdefault(cluster, _Reply(at)))
+                self._open[message_id] = _Open(name, cluster, phase.count_message(cluster, at))
 
     def reopen(self, at: float, message_id: str, name: str, cluster: str) -> None:
         """Expect another result for a message of the current round. name: of its phase."""
@@ -276,7 +282,7 @@ class Assembler:
             self._reach(number, at)
             phase = self._phase(name, at)
             for cluster, answer in answers.items():
-                self._set_answer(cluster, phase.clusters.setdefault(cluster, _Reply(None)), answer)
+                self._set_answer(cluster, phase.count_message(cluster, None), answer)
 
     def pooled(self, number: int, name: str, metrics: Mapping[str, metric_noise.Term]) -> None:
         if number == self._round and (phase := self._phases.get(name)) is not None:

@@ -12,6 +12,7 @@ from collections.abc import Mapping
 from coordinator.aggregator.rounds import (
     deadlines,
     events,
+    gate_stops,
     instructions,
     members,
     node_list,
@@ -66,7 +67,7 @@ class Batches(records.Ledger):
         """Fail the training if members are among these nodes. Return whether it has failed."""
         missing = [failure for node, failure in failed.items() if self._is_member(node)]
         if missing:
-            violation = members.describe_missing(missing)
+            violation = gate_stops.explain(members.describe_missing(missing), missing, self.training)
             message = f"{sentences.round_of(number, self.training)}: {violation.message}"
             self._fail(violation.reason, sentences.Problem(message, violation.remedy))
         return bool(missing)
@@ -286,6 +287,11 @@ class Batches(records.Ledger):
             for node, why in collected.failures
             if node is not None
         }
+        by_node |= {
+            node: stop
+            for node, stop in self._training_round.failed.items()
+            if stop.is_stopped and node in by_node
+        }
         failed = list((by_node | self._training_round.failed).values())
         if not self._training_round.failed:  # an earlier process has settled the messages
             errors = collections.Counter(why for node, why in collected.failures if node is None)
@@ -306,6 +312,7 @@ class Batches(records.Ledger):
         violation = round_rules.check(tally, at_start, self._rules)
         if violation is None:
             return True
+        violation = gate_stops.explain(violation, tally.failures, self.training)
         message = f"{sentences.round_of(number, self.training)}: {violation.message}"
         if violation.blocks:
             self._blocked[batch_id] = dataclasses.replace(violation, message=message)
@@ -476,7 +483,7 @@ class Batches(records.Ledger):
         message.retries += 1
         self._emit(instructions.RenewMessage(message.message_id, message.node))
         self._set_timer(self._now + delay, records.Timer.RETRY, message.message_id)
-        node, (reason, text) = self._node(message.node), _describe_error(error)
+        node, (reason, text) = self._node(message.node), _describe_error(error, self.training)
         next_step = f"retry {message.retries} of {self._rules.maximum_retries} in {sentences.seconds(delay)}"
         self._report_cluster(node, reasons.ClusterState.TRAINING, reason, text, next_step=next_step)
 
@@ -488,7 +495,7 @@ class Batches(records.Ledger):
             case events.Accepted() if message.batch.is_for_gates:
                 self._settle(message, fact, instructions.Reply(message.message_id, None), "")
             case events.Errored(code, text) if message.batch.is_for_gates:
-                self._settle(message, fact, instructions.Error(code, text), text)
+                self._settle(message, fact, instructions.Error(code, text), text, error=reply.verdict)
             case events.Accepted(examples):
                 self._settle(message, fact, instructions.Reply(message.message_id, examples), "")
                 self._report_cluster(node, reasons.ClusterState.REPORTED, examples=examples)
@@ -504,8 +511,10 @@ class Batches(records.Ledger):
                 )
             case events.Errored(code, text):
                 why = sentences.REPLY_STOPPED if code == release.STOPPED_CODE else sentences.APP_FAILED
-                self._settle(message, fact, instructions.Error(code, text), why)
-                self._report_cluster(node, reasons.ClusterState.READY, *_describe_error(reply.verdict))
+                self._settle(message, fact, instructions.Error(code, text), why, error=reply.verdict)
+                self._report_cluster(
+                    node, reasons.ClusterState.READY, *_describe_error(reply.verdict, self.training)
+                )
                 if code == failures.UNDECLARED_RECORD_CODE:  # a strategy would go on without this cluster
                     self._fail(
                         reasons.TrainingReason.CLIENT_APP_FAILED, sentences.undeclared_record(node.name)
@@ -599,6 +608,7 @@ class Batches(records.Ledger):
         outcome: instructions.Outcome,
         why: str,
         violation: str = "",
+        error: events.Errored | None = None,
     ) -> None:
         """Set the result of a message. The caller evaluates the batch afterwards."""
         self._step_message(message, fact)
@@ -606,8 +616,10 @@ class Batches(records.Ledger):
         node.open.pop(message.message_id, None)
         if isinstance(outcome, instructions.Error) and fact in (MessageFact.NODE_GONE, MessageFact.EXPIRED):
             message.error = outcome
-        is_stopped = isinstance(outcome, instructions.Error) and outcome.code == release.STOPPED_CODE
-        if fact is MessageFact.REPLY_ERROR and not is_stopped:
+        if error is not None and error.code == release.STOPPED_CODE:
+            cause = gate_stops.read_public_cause(error)
+            failure = round_rules.Failure(node.name, why, is_stopped=True, public_cause=cause)
+        elif fact is MessageFact.REPLY_ERROR:
             failure = round_rules.Failure(node.name, why, reasons.TrainingReason.CLIENT_APP_FAILED)
         elif isinstance(outcome, instructions.Error):
             failure = round_rules.Failure(node.name, why, violation=violation)
@@ -669,10 +681,10 @@ def _may_stand_in(late: records.MessageRecord, message: records.MessageRecord) -
     return is_of_start and late.message_type == message.message_type
 
 
-def _describe_error(error: events.Errored) -> tuple[reasons.ClusterReason, str]:
+def _describe_error(error: events.Errored, training_name: str) -> tuple[reasons.ClusterReason, str]:
     """Return the reason and the message of a cluster that has answered with an error."""
     if error.code == release.STOPPED_CODE:
-        return reasons.ClusterReason.REPLY_STOPPED, error.reason
+        return reasons.ClusterReason.REPLY_STOPPED, gate_stops.describe(error, training_name)
     return reasons.ClusterReason.CLIENT_APP_FAILED, f"error {error.code}: {error.reason}"
 
 

@@ -99,12 +99,15 @@ class Failure:
     cluster: its name, or `3 clusters` if names are unknown. why: part of a sentence.
     cause: the training's reason if such failures alone break the quorum.
     violation: the check that its update has failed; empty if it was not refused.
+    is_stopped, public_cause: its gate has stopped the reply, and the cause if the gate has stated one.
     """
 
     cluster: str
     why: str
     cause: reasons.TrainingReason = reasons.TrainingReason.QUORUM_LOST
     violation: str = ""
+    is_stopped: bool = False
+    public_cause: str = ""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

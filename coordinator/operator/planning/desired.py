@@ -380,6 +380,7 @@ def build_assignment(
         discards_damaged_state=spec.client.on_state_loss is training_api.OnStateLoss.CONTINUE,
         kept_metric=spec.model.keep.metric if spec.model.keep else "",
         round_seconds=spec.round.deadline_seconds,
+        statement=spec.statement.model_dump_json(by_alias=True) if spec.statement else "",
         generation=training.generation,
         evaluates=training.evaluates,
         packages=app.packages,

@@ -418,11 +418,15 @@ def _warn_of_rules(snap: snapshot.Snapshot, plan: desired.DesiredState) -> list[
         return [before.stored()]
     kept_metric = spec.model.keep.metric if spec.model.keep else ""
     needs = rule_losses.Needs(kept_metric, spec.round.deadline_seconds, desired.count_rounds(snap.training))
+    stated = frozenset(spec.statement.metric_names if spec.statement else ())
+    clusters_by_clause: dict[str, list[str]] = {}
+    for name, report in sorted(snap.reports.items()):
+        # Only names from the spec are shown, because an edge may send any text.
+        withheld = stated & report.withheld_metrics
+        for clause in rule_losses.describe(report.losses, needs, withheld) if report.losses else ():
+            clusters_by_clause.setdefault(clause, []).append(name)
     findings = [
-        f"At {sentences.listed(clusters, 3)}, {clause}."
-        for loss in rule_losses.Loss
-        if (clusters := sorted(name for name, report in snap.reports.items() if loss in report.losses))
-        for clause in rule_losses.describe([loss], needs)
+        f"At {sentences.listed(clusters, 3)}, {clause}." for clause, clusters in clusters_by_clause.items()
     ]
     if not findings:
         return []

@@ -226,6 +226,7 @@ def build_process(
     node_config: Mapping[str, config.Scalar],
     results: pathlib.Path | None = None,
     files: pathlib.Path | None = None,
+    forms: pathlib.Path | None = None,
     state_key: bytes,
     upstream: Upstream,
     python: str,
@@ -235,7 +236,7 @@ def build_process(
 
     results: the directory for results that the dataset's owner names; each training has its own directory in
         it.
-    files: see `ClientConfig.files_directory`.
+    files, forms: see `ClientConfig.files_directory` and `ClientConfig.forms_directory`.
     state_key: the key that encrypts saved state; the same each time this client starts.
     python: the path of the interpreter.
 
@@ -255,6 +256,7 @@ def build_process(
         state_key_file=directory / STATE_KEY_NAME,
         results_directory=None if results is None else results / _locate_results(assignment),
         files_directory=files,
+        forms_directory=forms,
         log_level=log_level,
     )
     return interface.Workload(

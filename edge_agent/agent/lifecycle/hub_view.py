@@ -58,8 +58,9 @@ class HubView:
             self._publish(entry, public_facts.build_report(entry.public_facts))
         else:
             self._publish(entry, _build_idling_report(entry))
-        if (sent := self._sent.get(entry.assignment.uid)) and sent.report.losses != _list_losses(entry):
-            sent.report = dataclasses.replace(sent.report, losses=_list_losses(entry))
+        sent = self._sent.get(entry.assignment.uid)
+        if sent is not None and (report := _add_losses(sent.report, entry)) != sent.report:
+            sent.report = report
             if not sent.is_withheld:
                 self._send(sent.report)
         if entry.state is State.GONE:
@@ -95,18 +96,23 @@ class HubView:
     def _publish(self, entry: Entry, report: instructions.Report | None) -> None:
         if report is None:
             return
-        report = dataclasses.replace(report, losses=_list_losses(entry))
+        report = _add_losses(report, entry)
         sent = self._sent.get(report.uid)
         if sent is None or sent.report != report:
             self._sent[report.uid] = _Sent(report)
             self._send(report)
 
 
-def _list_losses(entry: Entry) -> tuple[str, ...]:
+def _add_losses(report: instructions.Report, entry: Entry) -> instructions.Report:
     """They follow from the rule and the assignment alone, so a concealed client has no part in them."""
     if not isinstance(entry.decision, decision.Allowed):
-        return ()
-    return entry.decision.list_losses(rule_losses.read_needs(entry.assignment))
+        return dataclasses.replace(report, losses=(), withheld_metrics=())
+    needs = rule_losses.read_needs(entry.assignment)
+    return dataclasses.replace(
+        report,
+        losses=entry.decision.list_losses(needs),
+        withheld_metrics=entry.decision.list_withheld_metrics(needs),
+    )
 
 
 def is_route_open(entry: Entry) -> bool:

@@ -69,6 +69,7 @@ async def _run(
     )
     backend = process_backend.ProcessBackend(
         client_files=config.client_files,
+        reply_forms=config.reply_forms,
         cluster=config.cluster,
         paths=paths,
         runtime=runtime,

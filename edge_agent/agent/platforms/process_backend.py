@@ -40,6 +40,7 @@ class ProcessBackend(backends.Backend):
         is_simulated: bool = False,
         report: owner_report.Writer | None = None,
         client_files: pathlib.Path | None = None,
+        reply_forms: pathlib.Path | None = None,
     ) -> None:
         """`log_path` returns the log file of a workload."""
         self._cluster = cluster
@@ -48,7 +49,7 @@ class ProcessBackend(backends.Backend):
         self.runtime = runtime
         self._directory = directory
         self._log_path = log_path
-        self._client_files = client_files
+        self._client_files, self._reply_forms = client_files, reply_forms
         self._log_level = log_level
         self._gate_address = gate_address
         self._keeps_earlier_clients = keeps_earlier_clients
@@ -74,6 +75,7 @@ class ProcessBackend(backends.Backend):
             node_config=offers.node_config(offer, location),
             results=offer.results,
             files=self._client_files,
+            forms=self._reply_forms,
             state_key=state_key,
             upstream=self._choose_upstream(assignment, allowed, offer),
             python=sys.executable,

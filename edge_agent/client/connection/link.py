@@ -324,6 +324,8 @@ class ExchangeLink:
                 self._last_settled = frame.withdrawn.message_id
                 self._on_withdrawn(frame.withdrawn.message_id)
                 self._on_overdue(frame.withdrawn.hang_seconds)
+            case "stopped":
+                log.warning("the gate stopped a reply", detail=frame.stopped)
             case "goodbye":
                 return End(frame.goodbye.reason, frame.goodbye.message)
         return None

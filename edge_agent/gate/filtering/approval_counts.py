@@ -7,9 +7,11 @@ gets no new count.
 from __future__ import annotations
 
 import errno
+import json
 import pathlib
 import threading
 
+from edge_agent.gate import routes
 from federation.system import durable
 
 _DIRECTORY = "approvals"
@@ -34,3 +36,21 @@ def count_message(state_directory: pathlib.Path, approval: str, count_in_trainin
         with durable.replacing(path) as partial:
             partial.write_text(str(count), encoding="ascii")
         return count
+
+
+def read_before_start(state_directory: pathlib.Path, approval: str, route_name: str) -> int:
+    """Return an approval's count as a route finds it; 0 once the hub has sent that route a message.
+
+    It blocks briefly. A damaged count is 0 too, because the gate then lets nothing leave anyway.
+    """
+    try:
+        count = int((state_directory / _DIRECTORY / approval).read_text(encoding="ascii"))
+    except (OSError, ValueError):
+        return 0
+    # In this order, because a message is admitted before it is counted.
+    tally = routes.locate_state(state_directory, route_name) / routes.SPOOL / routes.TALLY
+    try:
+        counts = json.loads(tally.read_bytes())
+    except (OSError, ValueError):
+        return count
+    return 0 if counts.get("messages") or counts.get("app_messages") else count

@@ -92,6 +92,10 @@ class ClientSide:
             withdrawn = pb.MessageWithdrawn(message_id=message_id, hang_seconds=hang_seconds)
             self._send(pb.AggregatorFrame(withdrawn=withdrawn))
 
+    def tell_stop(self, sentence: str) -> None:
+        """Let the client log why its reply was stopped, so that the owner finds every cause in one log."""
+        self._send(pb.AggregatorFrame(stopped=sentence))
+
     def end(self, goodbye: pb.Goodbye) -> None:
         """Pass a goodbye on to the connected client. A later client belongs to a resumed training."""
         if not self._is_ending:

@@ -83,6 +83,9 @@ def draft_reply(request: reading.Request, reply: replies.Reply) -> Draft:
             contents.append(read_chunks(message.arrays[entry.digest]) if array is None else _serialise(array))
     metrics = request.select_released(reply.metrics)
     is_private = "privacy" in reply.passed
+    if not is_private:  # the rule chooses the type, which could otherwise carry a bit
+        for name in metrics.keys() & {*(request.release.integer_metrics or ())}:
+            metrics[name] = round(metrics[name])
     header.notices.extend(notices.check_form(request, metrics, is_private=is_private))
     if is_private:
         header.notices.extend(notices.check_private_update(reply.arrays))
@@ -96,8 +99,10 @@ def draft_reply(request: reading.Request, reply: replies.Reply) -> Draft:
         return Draft(header, contents)
     if method == "evaluate":
         header.records.add(
-            name="evaluateres.loss", metrics=_to_values({"loss": metrics.pop("loss", math.nan)})
+            name="evaluateres.loss", metrics=_to_values({"loss": float(metrics.pop("loss", math.nan))})
         )
+        if reading.OLDER_LOSS_METRIC in metrics:
+            metrics["loss"] = metrics.pop(reading.OLDER_LOSS_METRIC)
     header.records.add(
         name=f"{method}res.num_examples", metrics=_to_values({"num_examples": request.examples})
     )
@@ -117,9 +122,11 @@ def count_content_bytes(reply: codec.OutgoingMessage, release: api.Release) -> i
     entries = (
         entry
         for record in reply.header.records
+        if record.name not in reading.OLDER_STATUS_RECORDS
         for entry in (*record.metrics.entries, *record.config.entries)
     )
-    metric_count = sum(entry.value.HasField("real") for entry in entries)
+    integers = {*(release.integer_metrics or ())} - {api.EXAMPLES_METRIC}
+    metric_count = sum(entry.value.HasField("real") or entry.name in integers for entry in entries)
     if reading.is_evaluation(reply.header) and (receipt := mask_messages.text_in(reply.header)):
         with contextlib.suppress(mask_messages.StepRefusedError):  # another kind of receipt has no values
             metric_count += len(mask_messages.parse(mask_messages.MetricsReceipt, receipt).sums)

@@ -162,6 +162,7 @@ def _count_dropped(header: pb.MessageHeader, filtered: replies.Reply) -> dict[st
     metrics = collections.Counter(
         (*filtered.metrics, api.EXAMPLES_METRIC, "num_examples", dataset_privacy.TRAINER_STEPS)
     )
+    metrics["loss"] += metrics[reading.OLDER_LOSS_METRIC]
     dropped: collections.Counter[str] = collections.Counter()
     for array in codec.entries_of(header):
         arrays[array.name] -= 1

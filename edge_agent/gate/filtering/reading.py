@@ -22,6 +22,8 @@ from federation.wire.encoding import codec, npy
 _ROUND_KEY = "server-round"
 _OLDER_METHODS = ("fit", "evaluate")
 _MAXIMUM_NAME_CHARACTERS = 1024
+_LARGEST_INTEGER = 2**53
+"""Filters compute with floats, which skip integers beyond this."""
 _WHOLE_VALUES = 1 << 20
 """An array in Fortran's order is read at once up to this size, which no array of a private model exceeds.
 Gathering its values takes several times longer, and a copy could use that to delay other copies.
@@ -29,6 +31,8 @@ Gathering its values takes several times longer, and a copy could use that to de
 
 OLDER_STATUS_RECORDS = tuple(f"{method}res.status" for method in _OLDER_METHODS)
 OLDER_METRIC_RECORDS = tuple(f"{method}res.metrics" for method in _OLDER_METHODS)
+OLDER_LOSS_METRIC = "evaluateres.metrics.loss"
+"""In the older API, an evaluation has its loss, and may have a metric of that name too. Rules list it so."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -180,8 +184,14 @@ def read_reply(request: Request, message: codec.OutgoingMessage) -> replies.Repl
                 replies.Cause.WRONG_SHAPE,
             )
         arrays.append(dataclasses.replace(array, values=read))
-    numbers = _read_metrics(header, read_legacy_method(request.message.header))
+    numbers = read_metrics(header, read_legacy_method(request.message.header))
     metrics = request.select_released(numbers)
+    for name in metrics.keys() & {*(request.release.integer_metrics or ())}:
+        if not metrics[name].is_integer() or abs(metrics[name]) > _LARGEST_INTEGER:
+            raise replies.Stopped(
+                f"metric {name} is in release.integerMetrics, but is not an integer of up to 15 digits",
+                replies.Cause.REPLY_UNREADABLE,
+            )
     reply = replies.Reply(
         tuple(arrays),
         metrics,
@@ -218,9 +228,9 @@ def _with_the_rest(
     return dataclasses.replace(reply, own_arrays=own_arrays, loses_values=has_lists or has_config)
 
 
-def _read_metrics(header: pb.MessageHeader, method: str | None) -> dict[str, float]:
+def read_metrics(header: pb.MessageHeader, method: str | None) -> dict[str, float]:
     """Return the metrics that are single finite numbers. method: as from `read_legacy_method`."""
-    numbers = {}
+    numbers: dict[str, float] = {}
     for record in header.records:
         if record.name == f"{method}res.status" and any(
             entry.value.integer for entry in record.config.entries
@@ -231,7 +241,9 @@ def _read_metrics(header: pb.MessageHeader, method: str | None) -> dict[str, flo
             kind = entry.value.WhichOneof("kind")
             if kind in ("integer", "large_integer", "real") and math.isfinite(getattr(entry.value, kind)):
                 name = api.EXAMPLES_METRIC if record.name == f"{method}res.num_examples" else entry.name
-                numbers[name] = float(getattr(entry.value, kind))
+                if (method, record.name, name) == ("evaluate", "evaluateres.metrics", "loss"):
+                    name = OLDER_LOSS_METRIC
+                numbers[name] = getattr(entry.value, kind)
     return numbers
 
 

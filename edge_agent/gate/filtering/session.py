@@ -89,7 +89,7 @@ class Filtering:
         self._terms = _digest(self._route, _UNRELATED_TO_CONTENT)
         self._earlier_terms = _digest(self._route, _UNRELATED_TO_CONTENT - {"credential_directory"})
         """The same terms, as version 0.5.0 has stored them with a reply."""
-        self._spool = spools.Spool(outlet.directory / "spool")
+        self._spool = spools.Spool(outlet.directory / routes.SPOOL)
         self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
         mark = routes.locate_failure_mark(outlet.state_directory, self._route.name)
         self._copies = [
@@ -390,6 +390,8 @@ class Filtering:
             reason=of_copy.cause,
             detail=f"{of_copy.sentence} ({stop.__cause__})" if is_from_filter else of_copy.sentence,
         )
+        if not self._is_private:
+            self._copies[copy].tell_stop(of_copy.sentence)
         return None, of_copy
 
     def _filter_reply(

@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 
 import pydantic
 
+from edge_agent.gate import routes
 from edge_agent.gate.filtering import findings as finding_types
 from edge_agent.gate.filtering import reading
 from edge_agent.gate.filters import replies
@@ -89,7 +90,7 @@ class Spool:
     def __init__(self, directory: pathlib.Path) -> None:
         self.directory = directory
         self._lock = threading.RLock()
-        self._path = directory / "tally.json"
+        self._path = directory / routes.TALLY
         self._tally = _Tally()
 
     def open(self, source: str = "") -> None:

@@ -11,7 +11,8 @@ from federation.api import meta
 from federation.api.meta import ApiModel, Change, Doc
 
 _ANY = Change.ANY_TIME
-_Name = Annotated[str, Field(min_length=1, max_length=253)]
+_NAME_CHARACTERS = 253
+Name = Annotated[str, Field(min_length=1, max_length=_NAME_CHARACTERS)]
 
 POSITIVE_PATTERN = r"^([1-9][0-9]{0,17}(\.[0-9]{1,18})?|0\.0{0,17}[1-9][0-9]{0,17})([eE][-+]?[0-9]{1,2})?$"
 meta.PATTERN_WORDS[POSITIVE_PATTERN] = 'a decimal number above 0 such as "0.1"'
@@ -20,6 +21,11 @@ _Positive = Annotated[str, Field(max_length=42, pattern=POSITIVE_PATTERN)]
 EXAMPLES_METRIC = "num-examples"
 """The metric by which Flower's strategies weight replies. The gate sets it to the owner's declared count."""
 
+METRIC_RECORD = "metrics"
+
+MAXIMUM_ARRAY_NAMES = 256
+MAXIMUM_REPLIES = 10_000_000
+MAXIMUM_REPLIES_PER_ROUND = 10_000
 MAXIMUM_METRIC_NAMES = 4000
 """As many as the hub records of one reply."""
 MAXIMUM_DECIMALS = 15
@@ -33,6 +39,11 @@ STOPPED_CODE = 0x47415445
 
 WITHHELD = "the app failed or broke the release rule; ask the edge's owner, who sees the cause"
 """The end of such an error if its cause may depend on the data."""
+
+
+def is_name(text: str) -> bool:
+    """Whether a release can list an array, a metric or a record of this name."""
+    return 0 < len(text) <= _NAME_CHARACTERS
 
 
 class MetricRounds(StrEnum):
@@ -79,8 +90,8 @@ class Release(ApiModel):
     """What may leave the edge. The gate builds each reply from these values alone."""
 
     arrays: Annotated[
-        tuple[_Name, ...],
-        Field(max_length=256),
+        tuple[Name, ...],
+        Field(max_length=MAXIMUM_ARRAY_NAMES),
         meta.a_set(
             "are the arrays that may leave in replies to train messages, by name, where * matches any "
             "string. They keep the shape and type that the hub sent. The hub gets its other arrays back "
@@ -98,7 +109,7 @@ class Release(ApiModel):
     ] = "1Mi"
     maximum_replies: Annotated[
         int,
-        Field(ge=1, le=10_000_000),
+        Field(ge=1, le=MAXIMUM_REPLIES),
         Doc(
             "is the maximum number of messages that the app may reply to in one training. A round usually "
             "has two.",
@@ -106,7 +117,7 @@ class Release(ApiModel):
         ),
     ] = 1000
     replies_per_round: Annotated[
-        Annotated[int, Field(ge=1, le=10_000)] | None,
+        Annotated[int, Field(ge=1, le=MAXIMUM_REPLIES_PER_ROUND)] | None,
         Doc(
             "limits a training that requires approval to this many replies for each round that the owner "
             f"reviewed, plus {SPARE_REPLIES}. Defaults to {REPLIES_PER_ROUND}.",
@@ -123,7 +134,7 @@ class Release(ApiModel):
         ),
     ] = MetricRounds.LAST_ROUND
     metric_names: Annotated[
-        tuple[_Name, ...],
+        tuple[Name, ...],
         Field(max_length=MAXIMUM_METRIC_NAMES),
         meta.a_set(
             "are the metrics that may leave, each as one number. Lists never leave. num-examples is always "
@@ -132,10 +143,18 @@ class Release(ApiModel):
         ),
     ] = ("accuracy", "loss")
     each_round_metrics: Annotated[
-        Annotated[tuple[_Name, ...], Field(max_length=MAXIMUM_METRIC_NAMES)] | None,
+        Annotated[tuple[Name, ...], Field(max_length=MAXIMUM_METRIC_NAMES)] | None,
         meta.a_set(
             "are those of metricNames that leave in each round although metrics is LastRound, such as the "
             "metric of a training's spec.model.keep. This has no effect on a private dataset.",
+            _ANY,
+        ),
+    ] = None
+    integer_metrics: Annotated[
+        Annotated[tuple[Name, ...], Field(max_length=MAXIMUM_METRIC_NAMES)] | None,
+        meta.a_set(
+            "are those of metricNames that leave as integers, such as a count of steps. A reply in which one "
+            "has a fraction is stopped. All other metrics leave as floats, as do those of a private dataset.",
             _ANY,
         ),
     ] = None
@@ -145,8 +164,8 @@ class Release(ApiModel):
         Doc("is the number of decimal places to which metrics are rounded.", _ANY),
     ] = 4
     metric_record: Annotated[
-        _Name, Doc("is the name of the MetricRecord in replies, which the app cannot choose.", _ANY)
-    ] = "metrics"
+        Name, Doc("is the name of the MetricRecord in replies, which the app cannot choose.", _ANY)
+    ] = METRIC_RECORD
     minimum_examples: Annotated[
         Annotated[int, Field(ge=1, le=2**53)] | None,
         Doc(
@@ -216,14 +235,20 @@ class Release(ApiModel):
 
     def replies_in(self, rounds: int) -> int:
         """Return how many messages the app may answer if the owner has approved this many rounds."""
-        return min(
-            self.maximum_replies, rounds * (self.replies_per_round or REPLIES_PER_ROUND) + SPARE_REPLIES
-        )
+        return min(self.maximum_replies, self.count_approved_replies(rounds))
+
+    def count_approved_replies(self, rounds: int) -> int:
+        """Return the bound that `replies_per_round` alone sets."""
+        return rounds * (self.replies_per_round or REPLIES_PER_ROUND) + SPARE_REPLIES
+
+    @property
+    def maximum_bytes(self) -> int:
+        return int(meta.quantity(self.maximum_array_bytes))
 
     @property
     def array_bytes(self) -> int:
         """The most bytes of the app's array values in one reply."""
-        return int(meta.quantity(self.maximum_array_bytes)) if self.arrays else 0
+        return self.maximum_bytes if self.arrays else 0
 
     @property
     def integer_norm(self) -> str | None:

@@ -46,6 +46,11 @@ class ClusterReason(Documented):
     )
     OUTSIDE_SCHEDULE = "OutsideSchedule", "The rule that allows the training does not allow it at this time."
     APPROVAL_NEEDED = "ApprovalNeeded", "The rule requires the owner's approval, which has not been given."
+    RELEASE_TOO_NARROW = (
+        "ReleaseTooNarrow",
+        "The owner's egress policy lets less leave than spec.statement needs. The edge waits until the owner "
+        "has changed the fields in the message.",
+    )
     IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The rule does not allow the client's image."
     APP_NOT_ALLOWED = "AppNotAllowed", "The rule does not allow the app's digest or signature."
     STRATEGY_NOT_ALLOWED = "StrategyNotAllowed", "The rule does not allow the training's strategy."
@@ -169,8 +174,8 @@ class ClusterReason(Documented):
     )
     REPLY_STOPPED = (
         "ReplyStopped",
-        "The edge's gate stopped the reply. If the message does not mention a limit, ask the owner, whose "
-        "audit log records the cause.",
+        "The edge's gate stopped the reply. If the message does not mention a limit, ask the owner, who "
+        "sees the cause with `hanse logs`.",
     )
     METRIC_MISSING = (
         "MetricMissing",

@@ -16,6 +16,7 @@ MISSING_REPLIES = frozenset(
     {
         reasons.TrainingReason.CLIENT_APP_FAILED,
         reasons.TrainingReason.QUORUM_LOST,
+        reasons.TrainingReason.REPLY_STOPPED,
         reasons.TrainingReason.DEADLINE_EXCEEDED,
     }
 )

@@ -161,6 +161,11 @@ class TrainingReason(Documented):
         "QuorumLost",
         "Too many clusters have dropped out. See their messages in status.clusters.",
     )
+    REPLY_STOPPED = (
+        "ReplyStopped",
+        "The gate of an edge stopped a reply that the round needs. The message gives the limit, or the "
+        "command with which that edge's owner sees the cause.",
+    )
     # Running
     STARTING = "Starting", "The aggregator or the first clients are starting."
     WAITING_FOR_QUOTA = (

@@ -17,7 +17,7 @@ import pydantic
 from federation.api import meta, service
 from federation.api import training as training_api
 from federation.api.fields import gpus
-from federation.api.owner_rules import app_packages
+from federation.api.owner_rules import app_packages, statements
 from federation.wire import hanse_pb2
 from federation.wire.messages import assignment_fields as fields
 from federation.wire.messages.assignment_fields import Declaration, Harmless, OnChange, Term
@@ -63,6 +63,14 @@ def _check_statement(name: str, text: str) -> str | None:
 
 def _check_metric(name: str, metric: str) -> str | None:
     return f"its {name} is too long" if len(metric) > MAXIMUM_STATEMENT_CHARACTERS else None
+
+
+def _check_needs(name: str, text: str) -> str | None:
+    try:
+        statements.parse(text)
+    except ValueError:
+        return f"its {name} is not a statement"
+    return None
 
 
 def _check_processes(name: str, count: object) -> str | None:
@@ -116,6 +124,7 @@ class Assignment:
         the saved state is kept.
     idle_seconds: how long a client may be idle before it is stopped; 0 if it keeps running.
     kept_metric, round_seconds: spec.model.keep.metric and spec.round.deadlineSeconds; empty and 0 if unknown.
+    statement: spec.statement as JSON text; empty without one.
     """
 
     uid: Annotated[
@@ -255,6 +264,15 @@ class Assignment:
     round_seconds: Annotated[
         int, Declaration(fields.check_integer, OnChange.DECIDE_AGAIN, _ONLY_COMPARED)
     ] = 0
+    statement: Annotated[
+        str,
+        Declaration(
+            _check_needs,
+            OnChange.DECIDE_AGAIN,
+            Harmless("It can only make the edge wait or warn."),
+            wire_name="statement_json",
+        ),
+    ] = ""
 
     @property
     def has_gpu(self) -> bool:
@@ -280,6 +298,16 @@ class Assignment:
         return f"{self.namespace}/{self.name if self.evaluates is None else self.evaluates.training}"
 
     @property
+    def trains(self) -> bool:
+        return self.evaluates is None and self.strategy != training_api.EVALUATION
+
+    @property
+    def current_statement(self) -> statements.Statement | None:
+        """The statement, if it describes what this assignment will send."""
+        statement = statements.parse(self.statement)
+        return statement if statement and self.trains and statement.app_digest == self.proven_digest else None
+
+    @property
     def identity(self) -> Identity:
         return Identity(self.namespace, self.name, self.dataset, self.evaluates)
 
@@ -301,9 +329,10 @@ _NOTE = pydantic.TypeAdapter(_Note)
 
 def to_text(hub: str, assignment: Assignment) -> str:
     """Return the assignment as JSON. It is stored with a workload, so that a restarted agent can read it with
-    `from_text`.
+    `from_text`. The statement may be too long for an annotation, and the hub sends it again.
     """
-    return json.dumps(_NOTE.dump_python(_Note(hub, assignment), by_alias=True), sort_keys=True)
+    note = _NOTE.dump_python(_Note(hub, assignment), by_alias=True, exclude={"assignment": {"statement"}})
+    return json.dumps(note, sort_keys=True)
 
 
 def from_text(text: str) -> tuple[str, Checked]:

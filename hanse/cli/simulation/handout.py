@@ -10,7 +10,7 @@ import typer
 
 from hanse.cli.common import options, output
 from hanse.common.session import suggestions
-from hanse.projects.handout import handouts
+from hanse.projects.handout import handouts, kustomization
 
 
 def handout(
@@ -29,6 +29,14 @@ def handout(
             "--compare",
             help="Let the owners' approval also cover `hanse report --compare` and `hanse datasets compare`. "
             "Other sites then receive each site's own model.",
+        ),
+    ] = False,
+    daily_limit: Annotated[
+        bool,
+        typer.Option(
+            "--daily-limit",
+            help="Limit only the bytes that leave an edge in a day, for an app whose replies no egress "
+            "policy can carry. The owners then rely on their review of its code.",
         ),
     ] = False,
     purpose: Annotated[str, typer.Option(help="What the training is for (default: its spec.purpose).")] = "",
@@ -50,7 +58,14 @@ def handout(
         hanse handout trial --compare
     """
     proposed = handouts.write(
-        options.session(), project, clusters or (), masks=masks, purpose=purpose, run=run, compares=compare
+        options.session(),
+        project,
+        clusters or (),
+        masks=masks,
+        purpose=purpose,
+        run=run,
+        compares=compare,
+        daily_limit=daily_limit,
     )
     target, invited = project / handouts.DIRECTORY, (f"--cluster {name}" for name in proposed)
     lines = [
@@ -60,6 +75,8 @@ def handout(
         f"send      each owner their invitation, and their file in {target / handouts.OWNERS}",
         f"start     {suggestions.command('apply', shlex.quote(str(target)))}",
     ]
+    if (target / kustomization.FILE).exists():
+        lines.append(f"          or kubectl apply --server-side -k {shlex.quote(str(target))}")
     if compare:
         rule = next(iter(proposed.values())).rule
         namespace, _, name = rule["approvedWith"].partition("/")

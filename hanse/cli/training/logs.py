@@ -10,6 +10,8 @@ import typer
 from hanse.cli.common import options, output
 from hanse.common.display import log_lines
 from hanse.common.session.errors import Refused
+from hanse.edge import machines
+from hanse.edge.machine import client_logs
 from hanse.hub import cluster_logs
 from hanse.installation import edge_manifests
 from hanse.results import run_finder, run_logs
@@ -83,7 +85,11 @@ def show(
         source = session.training_name(run, namespace)
     else:
         source = run_finder.find(session, run, namespace, in_context=session.has_cluster())
-    if isinstance(source, str):
+    if isinstance(source, str) and (machine := machines.find(session)) is not None:
+        if follow or previous:
+            raise Refused("--follow and --previous are for a cluster; omit them on a standalone edge")
+        client_logs.read(machine, source, tail, on_line)
+    elif isinstance(source, str):
         session.run(
             cluster_logs.read,
             source,

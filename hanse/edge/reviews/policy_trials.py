@@ -329,7 +329,8 @@ def run(
     if isinstance(eventual, decision.Allowed):
         document["settings"] = _describe_settings(eventual, policies)
         needs = rule_losses.read_needs(assignment)
-        document["losses"] = rule_losses.describe(eventual.list_losses(needs), needs)
+        withheld = eventual.list_withheld_metrics(needs)
+        document["losses"] = rule_losses.describe(eventual.list_losses(needs), needs, withheld)
         node_config = offers.declared(dataset).node_config if dataset else {}
         approval_request = reviews.build_approval_request(
             request,

@@ -7,13 +7,13 @@ from pathlib import Path
 
 from edge_agent.policy import private_data
 from federation.api import policy, sentences
-from federation.api.owner_rules import release
+from federation.api.owner_rules import release, statements
 from federation.models import app_metrics
 from federation.policy import rule_losses
 from hanse.common.display import intervals
 from hanse.edge.datasets import proposals
-from hanse.projects.handout import owner_rules
-from hanse.projects.handout.simulated_runs import TABLE_TEMPLATES, Simulation
+from hanse.projects.handout import gate_trial, owner_rules
+from hanse.projects.handout.simulated_runs import Simulation
 from hanse.simulation.local import private
 
 _GRADIENT_STEPS = (
@@ -26,7 +26,9 @@ _MASKED_STUDY = (
 )
 
 
-def list_notes(simulation: Simulation, proposal: proposals.Proposal, target: Path) -> Iterator[str]:
+def list_notes(
+    simulation: Simulation, statement: statements.Statement | None, proposal: proposals.Proposal, target: Path
+) -> Iterator[str]:
     """Yield a note for each difference. proposal: that of any owner. target: the handout's directory."""
     protection = simulation.card.get("protection") or {}
     was_masked = protection.get("masks")
@@ -46,7 +48,7 @@ def list_notes(simulation: Simulation, proposal: proposals.Proposal, target: Pat
             "warns of a missing value or an unknown category, and does not refuse the row"
         )
     terms = policy.PolicyRule.model_validate(proposal.rule).release
-    if terms is None:
+    if terms is None or statement is None:
         yield _explain_open_replies(simulation)
         return
     if proposal.privacy is not None:
@@ -57,9 +59,15 @@ def list_notes(simulation: Simulation, proposal: proposals.Proposal, target: Pat
         kept_metric=spec.model.keep.metric if spec.model.keep else "",
         round_seconds=spec.round.deadline_seconds,
         rounds=simulation.stated_rounds,
-        metrics=frozenset(simulation.list_metrics()),
+        statement=statement.model_copy(update={"metric_names": tuple(simulation.list_metrics())}),
     )
-    yield from rule_losses.describe(rule_losses.find(needs, terms), needs)
+    withheld = rule_losses.list_withheld_metrics(needs, terms)
+    yield from rule_losses.describe(rule_losses.find(needs, terms), needs, withheld)
+    if terms.integer_metrics:
+        yield (
+            f"release.integerMetrics keeps {sentences.listed(terms.integer_metrics, 3)} as integers; an edge "
+            "on 0.13.0 refuses that field, so its owner upgrades first, or removes the field and sends floats"
+        )
     if simulation.template == "study":
         yield "under an egress policy, the hub cannot compare the sites' units"
         if proposal.demands_masks:
@@ -84,6 +92,8 @@ def list_notes(simulation: Simulation, proposal: proposals.Proposal, target: Pat
 
 
 def _explain_open_replies(simulation: Simulation) -> str:
+    if not owner_rules.needs_open_replies(simulation):
+        return "with --daily-limit, no gate filters the replies; the rule limits only the bytes of a day"
     if simulation.template == "xgboost":
         cause = "trees grow"
     elif simulation.declared_records:
@@ -104,6 +114,14 @@ def _describe_updates(simulation: Simulation) -> Iterator[str]:
     elif simulation.sends_sums:
         yield f"if an owner adds clipping or rounding to the rule, no exact sums leave, {_GRADIENT_STEPS}"
         return
+    conversions = (
+        conversion for form in simulation.replies for conversion in gate_trial.list_conversions(form)
+    )
+    if narrowed := sorted({name for name, own_type, _ in conversions if own_type.kind == "f"}):
+        yield (
+            f"the gate rounds {sentences.listed(narrowed, 3)} to the type in which the hub sends them, so "
+            "the model's last digits differ from the simulation's"
+        )
     averages = "updates" if simulation.template else "updates and metrics"
     yield (
         f"the hub weights each edge's {averages} by its owner's declared number of examples, and not by the "
@@ -118,31 +136,23 @@ def _describe_updates(simulation: Simulation) -> Iterator[str]:
 
 def _describe_metrics(simulation: Simulation, terms: release.Release) -> Iterator[str]:
     spec, phases = simulation.plan.training.spec, simulation.list_phases()
-    if spec.model.keep and terms.early_metrics:
-        shown = [name for name in terms.early_metrics if not app_metrics.is_detail(name)]
+    late = sorted({*terms.app_metrics} - {*terms.early_metrics}, key=lambda name: ("/" in name, name))
+    if shown := [name for name in late if not app_metrics.is_detail(name)]:
+        consequence = "a model from before the last round lacks them"
+        if not simulation.template and spec.strategy is None:
+            consequence = "a ServerApp that reads them earlier fails or computes something else"
+        yield f"the ServerApp gets {sentences.listed(shown)} only in the last round, so {consequence}"
+    if terms.early_metrics and (spec.model.keep or not simulation.template):
         yield (
-            f"for spec.model.keep, the edges send {sentences.listed(shown)} in each round, with "
-            f"{terms.metric_decimals} decimals; a model from before the last round has no other metrics"
-        )
-    elif not simulation.template and spec.strategy is None and simulation.list_metrics():
-        yield (
-            "metrics leave only in the last round; if your ServerApp acts on earlier ones, the owners must "
-            "list them in release.eachRoundMetrics"
+            f"the gate rounds metrics to {terms.metric_decimals} decimals, which affects whatever the "
+            "ServerApp computes or chooses with them"
         )
     if lists := sorted(
         {name for phase in phases for reply in phase.clusters.values() for name in reply.lists}
     ):
         yield f"lists never pass an egress policy, so the hub does not get {sentences.listed(lists)}"
-    if not simulation.template and any(phase.clusters for phase in simulation.list_phases("Query")):
-        yield (
-            "the ServerApp sends queries, whose replies count towards release.maximumReplies and have no "
-            "metrics before the last round; simulate with the owners' rules before you send them"
-        )
-    has_scores = any(
-        owner_rules.SCORE_METRICS[0] in phase.metrics for phase in simulation.list_phases("Evaluate")
-    )
     has_converged = simulation.sends_sums and len(simulation.list_phases("Train")) < simulation.stated_rounds
-    if has_scores and simulation.template in TABLE_TEMPLATES and (spec.model.keep or not has_converged):
+    if simulation.has_scores and (spec.model.keep or not has_converged):
         yield (
             "the histograms of the scores stay at the edges, so the report has no auc and no ROC curve; they "
             "leave only for the last model of a linear template that has converged"

@@ -22,6 +22,7 @@ from federation.analytics.training import validation as validation_settings
 from federation.analytics.training.schema import Schema
 from federation.api import meta
 from federation.api.fields import client_settings, noiseless_fields
+from federation.api.owner_rules import statements
 from federation.api.schemas import validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
@@ -32,8 +33,8 @@ from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
-from hanse.projects.handout import differences, numbering, owner_rules, simulated_runs
-from hanse.results import earlier_runs, outcomes, records
+from hanse.projects.handout import differences, kustomization, needs, numbering, owner_rules, simulated_runs
+from hanse.results import earlier_runs, records
 from hanse.simulation import undeclared_records
 from hanse.simulation.local import dataset_writes, private, scenario
 
@@ -86,10 +87,12 @@ def write(
     purpose: str,
     run: Path | None,
     compares: bool = False,
+    daily_limit: bool = False,
 ) -> dict[str, proposals.Proposal]:
     """Write the training, its app and the owners' files into DIRECTORY. Return the proposals by cluster.
 
     clusters: empty for the simulated edges. compares: the approval also covers the comparisons.
+    daily_limit: the rule limits the bytes of a day, and has no egress policy.
 
     Raises: Refused, ManifestError, AppError, OSError.
     """
@@ -102,12 +105,8 @@ def write(
     run = simulated_runs.check(plan, run) if run else simulated_runs.find(plan, records.readable(session))
     if refusal := noiseless_fields.describe_refusal(plan.training.spec.privacy.manifest()):
         raise Refused(f"no handout was written, because {refusal}")
-    needed = earlier_runs.read_json(run / outcomes.REPORT_FILE).get("undeclaredRecords")
-    if needed is None:
-        raise Refused(
-            f"no handout was written, because {run.name} has not checked its replies; simulate again"
-        )
-    if needed:
+    record = simulated_runs.read_forms(plan, run)
+    if needed := earlier_runs.read_report(run).undeclaredRecords:
         raise Refused(f"no handout was written. {undeclared_records.describe(needed)}, and simulate again")
     packed = bundle.pack(plan.app_directory)
     stray_files.check(plan.app_directory, packed)
@@ -136,8 +135,11 @@ def write(
     # 2. The rule and the datasets.
     columns = _derive_columns(plan, template, [found_columns, plan.app_directory / private.COLUMNS])
     growth = _estimate_growth(plan, columns, len(clusters))
-    simulation = simulated_runs.Simulation(plan, run, template, bundle.read(packed.data))
-    rule = owner_rules.derive(simulation, growth=growth, baselines=clusters if compares else ())
+    simulation = simulated_runs.Simulation(plan, run, template, bundle.read(packed.data), record)
+    statement = None
+    if not daily_limit and not owner_rules.needs_open_replies(simulation):
+        statement = needs.derive(simulation, packed.digest, masks=masks, compares=compares)
+    rule = owner_rules.derive(simulation, statement, growth=growth, baselines=clusters if compares else ())
     if masks:
         rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
     numbered = numbering.choose(plan, plan.app_directory, simulation.files)
@@ -172,21 +174,42 @@ def write(
             f"{columns_file} has the simulation's classes, categories and scales, which all owners can read"
         )
         notes.append(f"{note}; sign that app again" if signatures else note)
-    (target / "training.yaml").write_text(yaml_text.dump([training]), "utf-8")
-    for problem in packing.submission_of(session, target, (), "", ()).problems:
-        notes.append(
-            f"do not send these files yet, because `hanse apply` would refuse the training: {problem}"
-        )
+    notes += _write_training(session, target, training, statement)
     for name, text in texts.items():
         (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
 
     for note in (
         *notes,
         *_check_overrides(plan, clusters),
-        *differences.list_notes(simulation, by_cluster[clusters[0]], target),
+        *differences.list_notes(simulation, statement, by_cluster[clusters[0]], target),
     ):
         session.note(note)
     return by_cluster
+
+
+def _write_training(
+    session: Session, target: Path, training: dict[str, Any], statement: statements.Statement | None
+) -> list[str]:
+    """Write the training for `hanse apply` and for kubectl, and return notes about both."""
+    file = target / "training.yaml"
+    file.write_text(yaml_text.dump([training]), "utf-8")
+    submission = packing.submission_of(session, target, (), "", ())
+    if statement is not None:
+        # The copy of the app may have gained its columns, and the check may have added a lock.
+        statement = statement.model_copy(update={"app_digest": bundle.pack(target / "app").digest})
+        for manifest in (training, *submission.objects[-1:]):
+            manifest["spec"]["statement"] = statement.model_dump(
+                mode="json", by_alias=True, exclude_defaults=True
+            )
+        file.write_text(yaml_text.dump([training]), "utf-8")
+    if submission.problems:
+        return [
+            f"do not send these files yet, because `hanse apply` would refuse the training: {problem}"
+            for problem in submission.problems
+        ]
+    kustomization.write(target, training, submission.objects)
+    (candidate,) = submission.candidates.values()
+    return kustomization.describe_limits(candidate.lock)
 
 
 def _choose_clusters(plan: scenario.Scenario, named: Sequence[str]) -> list[str]:
@@ -255,6 +278,7 @@ def _derive_training(
     if "purpose" not in spec:
         raise Refused("owners decide by a training's purpose; state it with --purpose TEXT")
     spec["app"]["source"] = {"path": "app"}
+    spec.pop("statement", None)
     spec |= {"dataset": plan.training.name, "clusters": _select(plan.training.name, clusters)}
     if masks:
         spec.setdefault("privacy", {})["secureAggregation"] = "Required"

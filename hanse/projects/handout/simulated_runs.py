@@ -9,6 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from edge_agent.client.replies import forms
 from federation.api import sentences
 from federation.api.owner_rules import release
 from federation.api.statuses.reasons import TrainingPhase
@@ -17,6 +18,7 @@ from federation.models import cards, round_history
 from hanse.apps.analytics import template_promises
 from hanse.common.display import intervals
 from hanse.common.session.errors import Refused
+from hanse.projects.handout import gate_trial, templates_behind_gates
 from hanse.results import earlier_runs, outcomes
 from hanse.simulation.local import private, scenario
 
@@ -31,12 +33,21 @@ class Simulation:
     """A project and its completed run.
 
     template: the name of the closest template; empty for an app of the user. files: those of the app.
+    record: the forms of the replies.
     """
 
     plan: scenario.Scenario
     run: Path
     template: str
     files: Mapping[str, bytes]
+    record: forms.Record
+
+    @functools.cached_property
+    def replies(self) -> Sequence[forms.Form]:
+        """The forms that the app's replies have behind a gate."""
+        if not self.template or self.is_private:
+            return self.record.forms
+        return templates_behind_gates.adapt(self.record.forms, sends_sums=self.sends_sums)
 
     @functools.cached_property
     def card(self) -> cards.Card:
@@ -66,6 +77,12 @@ class Simulation:
         """Whether the app is a linear template that sends the shapes of its sums."""
         return self.template == "sklearn" and template_promises.SUMS_MODULE in self.files
 
+    @property
+    def has_scores(self) -> bool:
+        """Whether a table template has computed an auc from the edges' histograms."""
+        evaluations = self.list_phases("Evaluate")
+        return self.template in TABLE_TEMPLATES and any("auc" in phase.metrics for phase in evaluations)
+
     @functools.cached_property
     def declared_records(self) -> frozenset[str]:
         """The app's `sends`."""
@@ -84,7 +101,10 @@ class Simulation:
 
     def list_metrics(self, phase_name: str = "") -> set[str]:
         """Return the single numbers that the edges have reported."""
-        metrics: set[str] = set()
+        if not self.is_private:
+            replies = (form for form in self.replies if phase_name.lower() in ("", form.category))
+            return {name for form in replies for name in gate_trial.read_numbers(form)}
+        metrics: set[str] = set()  # only those with a range have passed the gates
         for phase in self.list_phases(phase_name):
             reported = {metric for reply in phase.clusters.values() for metric in reply.metrics}
             # With shared noise, the hub reads no metric of a single edge.
@@ -113,6 +133,17 @@ def check(plan: scenario.Scenario, run: Path) -> Path:
     if obstacle := _find_obstacle(run, scenario.configuration(plan)):
         raise Refused(f"no handout was written, because {run} {obstacle}{_advise(plan)}")
     return run
+
+
+def read_forms(plan: scenario.Scenario, run: Path) -> forms.Record:
+    """Return what a run has recorded of its replies, or raise Refused."""
+    if (record := forms.read(run / outcomes.REPLIES_FILE)) is None:
+        raise Refused(
+            f"no handout was written, because {run.name} has not recorded the form of its replies, which "
+            "only a simulation with local processes does; simulate again with `hanse simulate "
+            f"{plan.directory}`"
+        )
+    return record
 
 
 def _advise(plan: scenario.Scenario) -> str:

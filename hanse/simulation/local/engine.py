@@ -28,6 +28,7 @@ from typing import Any
 from coordinator import open_files
 from coordinator.models import training_status
 from coordinator.telemetry import trace_ids
+from edge_agent.client.replies import forms
 from edge_agent.gate import gate_key
 from federation.api import sentences
 from federation.api import training as training_api
@@ -276,6 +277,10 @@ class Simulation:
             finally:
                 dataset_writes.finish(state)
                 self._take_interim_model()
+                with contextlib.suppress(OSError):  # only a handout needs them, and it says so
+                    forms.gather(
+                        self._options.results / outcomes.FORMS, self._options.results / outcomes.REPLIES_FILE
+                    )
                 for sentence in outcomes.take_audit_logs(state, self._options.results):
                     self._view.note(sentence)
                 self._save_checkpoint(state)
@@ -508,6 +513,7 @@ class Simulation:
             "state_directory": str(directory / "state"),
             "client_log": str(logs / f"{edge.name}.client.log"),
             "client_files": str(self._options.results / outcomes.EDGE_FILES / edge.name),
+            "reply_forms": str(self._options.results / outcomes.FORMS),
             "gate_log": str(logs / f"{edge.name}.gate.log"),
             "is_simulated": True,
             "keeps_earlier_clients": self._options.resumed is not None,

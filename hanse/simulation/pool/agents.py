@@ -129,6 +129,7 @@ async def _run_edge(
                 keeps_earlier_clients=agent.keeps_earlier_clients,
                 is_simulated=agent.is_simulated,
                 client_files=agent.client_files,
+                reply_forms=agent.reply_forms,
             )
             backend.poll_seconds = max(backend.poll_seconds, len(settings.edges) / POLLS_PER_SECOND)
             gates = []

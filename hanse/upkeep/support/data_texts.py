@@ -34,6 +34,7 @@ _OWN_SENTENCES = frozenset(
         ClusterReason.POLICY_DENIED,
         ClusterReason.OUTSIDE_SCHEDULE,
         ClusterReason.APPROVAL_NEEDED,
+        ClusterReason.RELEASE_TOO_NARROW,
         ClusterReason.IMAGE_NOT_ALLOWED,
         ClusterReason.APP_NOT_ALLOWED,
         ClusterReason.STRATEGY_NOT_ALLOWED,

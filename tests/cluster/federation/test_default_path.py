@@ -94,7 +94,8 @@ def test_the_readmes_path_gives_the_simulations_model_and_answers_and_no_marker_
         shells[edge].type(f"hanse datasets offer study study/edges/{edge}/data {options}")
 
     trainings.shorten_link_grace(clusters)
-    scientist.type("hanse apply study/handout --no-watch")
+    assert "kubectl apply --server-side -k study/handout" in handout
+    clusters.kubectl(HUB, "apply", "--server-side", "-k", str(tmp_path / "study/handout"))
     for edge in EDGES:
         owner = shells[edge]
         trainings.eventually(lambda owner=owner: "lab/study" in owner.type("hanse approve"), edge)

@@ -11,6 +11,7 @@ import pytest
 from edge_agent.agent import hub_link
 from edge_agent.client import config as client_config
 from edge_agent.gate import holds, local_certificates, routes
+from edge_agent.gate.filtering import approval_counts
 from edge_agent.gate.privacy import budget_file
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import gate_terms, policy
@@ -208,6 +209,36 @@ async def test_an_approval_covers_one_teams_terms_until_it_expires(edge: WiredEd
         await edge.start(ours, after=job)
         edge.now = expires + dt.timedelta(seconds=1)
         await edge.hear(ours, "WAITING", "has expired")
+
+
+async def test_a_run_waits_for_a_wider_rule_and_a_second_run_for_a_new_approval(edge: WiredEdge) -> None:
+    first = edge.training()
+    statement = {"appDigest": first.app_digest, "arrays": ["weights"], "repliesPerRound": 3}
+    first = replace(first, statement=json.dumps(statement))
+
+    async def approve() -> None:
+        status = await edge.read_status("EdgePolicy", "owner", lambda status: status.get("requests"))
+        terms = approvals.ApprovalRequest.model_validate(status["requests"][0]).terms
+        verdict = approvals.Verdict(result="Approved", terms=terms, at=edge.now)
+        await edge.apply("EdgePolicy", "owner", {approvals.ANNOTATION: approvals.annotation_of([verdict])})
+
+    await edge.declare()
+    await edge.allow(approval="Manual", release=RELEASE | {"maximumReplies": 14})
+    async with edge.running():
+        edge.assign(first)
+        await edge.hear(first, "WAITING", "raise release.maximumReplies from 14 to 15")
+        assert not (await edge.find("EdgePolicy", "owner")).get("status", {}).get("requests")
+        await edge.allow(approval="Manual", release=RELEASE | {"maximumReplies": 15})
+        await approve()
+        await edge.start(first)
+        approval_counts.count_message(edge.paths.gate_state, edge.read_route(first).approval, 15)
+
+        second = replace(first, uid="second")
+        edge.assign(second)
+        await edge.hear(second, "WAITING", "have left 0 replies")
+        edge.now += dt.timedelta(hours=1)
+        await approve()
+        await edge.start(second)
 
 
 @pytest.mark.parametrize("rule", [{}, {"release": RELEASE}], ids=["open", "release"])

@@ -627,3 +627,17 @@ async def test_a_gate_that_cannot_store_a_message_stops_the_client_until_its_dis
         )
         published.withdraw(filtered_edge.NAME)  # as the agent does
         await waiting.until_async(lambda: not holds.read_all(published.path))
+
+
+async def test_the_rule_chooses_which_metrics_are_integers(tmp_path: pathlib.Path) -> None:
+    rule = {"metrics": "EachRound", "metric_names": ("loss", "steps"), "integer_metrics": ("steps",)}
+    async with running(tmp_path, **rule) as edge:
+        released = await edge.exchange(message("m1", MODEL, "evaluate"), records({}, loss=2, steps=7.0))
+        metrics = content_of(released)["metrics"]
+        assert (repr(metrics["loss"]), repr(metrics["steps"])) == ("2.0", "7")
+        assert drafts.count_content_bytes(released, release.Release(**rule)) == 16
+
+        for number, steps in enumerate((7.5, 2.0**60), start=2):
+            stopped = await edge.exchange(message(f"m{number}", MODEL, "evaluate"), records({}, steps=steps))
+            assert stopped.header.error.reason.endswith(drafts.WITHHELD)
+            assert "steps is in release.integerMetrics" in await edge.client.until("stopped")

@@ -90,6 +90,8 @@ def test_an_owner_from_joining_to_leaving(place: Path, data: Path) -> None:
         assert np.all(load_file(hub.model())["bias"] == 1 + 2 + 3)
         hub.do(hub.coordinator.store.delete(*hub.key))
         site.until(lambda: not any(site.at.agent.clients.iterdir()))
+        assert "client app loaded" in site.hanse("logs", TRAINING)
+        assert "has no log of a client" in site.hanse("logs", "lab/absent", status=2)
 
         key = site.hanse("gate", "key").strip()
         replaced = site.document("gate", "replace-keys")

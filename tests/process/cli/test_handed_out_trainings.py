@@ -169,8 +169,7 @@ def test_a_handout_gives_the_simulations_model_and_figures(tmp_path: Path, case:
         assert real == simulated
     for name, values in models[0].items():
         np.testing.assert_allclose(models[1][name], values, atol=1e-6, err_msg=name)
-    expected = {case.keep["metric"]} if case.keep else before.get("metrics", {}).keys() - case.named.keys()
-    assert not case.keep or "a model from before the last round has no other metrics" in notes
+    expected = before.get("metrics", {}).keys() - case.named.keys()
     assert expected <= after.get("metrics", {}).keys()
     # Without hanse.rows, the hub averages the edges' figures by their declared rows.
     if "updates and metrics by its owner's declared number" not in notes:
@@ -178,7 +177,7 @@ def test_a_handout_gives_the_simulations_model_and_figures(tmp_path: Path, case:
             assert after["metrics"][name] == pytest.approx(before["metrics"][name], abs=2 * ROUNDING), name
     for cluster, reply in before.get("clusters", {}).items():
         released = after["clusters"][cluster]["metrics"]
-        assert released if case.keep else released.keys() == reply["metrics"].keys()
+        assert released.keys() == reply["metrics"].keys()
         assert released == pytest.approx(
             {name: reply["metrics"][name] for name in released}, abs=ROUNDING, rel=1e-6
         )

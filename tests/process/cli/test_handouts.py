@@ -46,6 +46,7 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
     assert (rule["approval"], rule["privacy"]) == ("Manual", {"secureAggregation": {"knownMembers": 4}})
     (model,) = project.parent.glob("hanse-runs/*/model.safetensors")
     assert {*load_file(model)} < {*rule["release"]["arrays"]} and "eachRoundMetrics" not in rule["release"]
+    assert "integerMetrics" not in rule["release"], "an edge on 0.13.0 would refuse the file"
     assert text.count("#     hanse ") == 4
     assert "hanse gate trust a=KEY c=KEY d=KEY" in text
     training = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]

@@ -26,13 +26,29 @@ def handout(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return handouts.accept(project, first["examples"])
 
 
-def test_only_the_kept_metric_leaves_in_each_round(handout: Path, tmp_path: Path) -> None:
+def test_with_secure_aggregation_only_the_kept_metric_leaves_in_each_round(
+    handout: Path, tmp_path: Path
+) -> None:
+    project = shutil.copytree(handout.parent, tmp_path / "scans", ignore=shutil.ignore_patterns("handout"))
+    (run,) = handout.parent.parent.glob("hanse-runs/scans-*")
+
+    printed = type_command(tmp_path, "handout", project, "--masks", "--purpose", "Segmentation", "--run", run)
+
+    _, policy = yaml.safe_load_all((project / "handout/owners/bern.yaml").read_text())
+    terms = policy["spec"]["rules"][0]["release"]
+    assert "metrics" not in terms and {*terms["eachRoundMetrics"]} == {
+        "dice",
+        "hanse.cases.dice",
+    }
+    assert "the ServerApp gets error, dice/organ-0" in " ".join(printed.split())
+
+
+def test_all_metrics_leave_in_each_round(handout: Path, tmp_path: Path) -> None:
     card = simulate(tmp_path, handout)
 
     rounds = [json.loads(line) for line in (card["results"] / "rounds.jsonl").read_text().splitlines()]
     first, last = (record["phases"]["Evaluate"]["clusters"]["bern"]["metrics"] for record in rounds)
-    assert first.keys() == {"dice", "hanse.sd.dice", "hanse.cases.dice"}
-    assert len(last) == 104
+    assert len(first) == len(last) == 104
     assert (card["round"], card["kept"]["why"]) == (1, "Its dice is the largest of 2 evaluated rounds.")
     tested = type_command(tmp_path, "policy", "test", "-f", handout, "--policy", handout / "edges/bern")
     assert "takes away" not in tested
@@ -43,7 +59,7 @@ def test_an_owners_own_rule_is_named_and_no_round_is_called_the_best(handout: Pa
     project = shutil.copytree(handout, tmp_path / "edited")
     for file in project.glob("edges/*/site.yaml"):
         data, policy = yaml.safe_load_all(file.read_text())
-        del policy["spec"]["rules"][0]["release"]["eachRoundMetrics"]
+        del policy["spec"]["rules"][0]["release"]["metrics"]
         if file.parent.name == "chur":
             del policy["spec"]["rules"][0]["release"]["replyDeadlineSeconds"]
         file.write_text(yaml.safe_dump_all([data, policy]))

@@ -173,9 +173,7 @@ def test_a_simulation_prints_the_line_that_the_handout_needs(tmp_path: Path, poo
     assert json.loads((results / "report.json").read_text())["state"] == "Completed"
     refused = terminal.hanse("handout", project, "--run", results)
     assert refused.exit_code == 2 and 'sends = ["metrics"]' in " ".join(refused.output.split())
-    of_0_12 = json.loads((results / "report.json").read_text())
-    del of_0_12["undeclaredRecords"]
-    (results / "report.json").write_text(json.dumps(of_0_12))
+    (results / "replies.json").unlink()  # as in a run of 0.13.0
     assert "simulate again" in " ".join(terminal.hanse("handout", project, "--run", results).output.split())
     assert not (project / handouts.DIRECTORY).exists()
 

@@ -8,11 +8,12 @@ import pytest
 
 from edge_agent.policy import behaviour, combining, decision, reviews, rules
 from federation.api import gate_terms
-from federation.api.owner_rules import approvals
+from federation.api.owner_rules import approvals, statements
 from federation.policy import rule_losses
 from federation.wire.messages import assignment_fields, assignments, served_models
 from tests.fakes import trainers
 
+STATEMENT = statements.Statement(app_digest=trainers.DIGEST, metric_names=("auc",))
 ASSIGNMENT = assignments.Assignment("u", "lab", "study", "rows", trainers.DIGEST, rounds=5)
 OTHER_VALUES = {
     "client_app": "other:app",
@@ -20,6 +21,7 @@ OTHER_VALUES = {
     "run_config": '{"lr": 1}',
     "privacy": '{"secureAggregation": "Required"}',
     "rounds": 6,
+    "statement": STATEMENT.model_dump_json(),
     "evaluates": assignments.EvaluatedModel("service", "study", "5"),
 }
 SERVICE = dataclasses.replace(trainers.REQUEST, use=decision.Use.SERVICE, rounds=0)
@@ -203,7 +205,7 @@ def test_a_review_checks_disclosure_with_masks_only_if_the_owner_demands_them(
 def test_under_masks_only_an_egress_policy_takes_a_metric_away(rule: dict, is_lost: bool) -> None:
     request = request_of(dataclasses.replace(ASSIGNMENT, privacy=OTHER_VALUES["privacy"]))
     grant = combining.decide(request, [trainers.policy_of({"name": "all"} | rule)], trainers.NOW)
-    assert ("Metrics" in grant.list_losses(rule_losses.Needs(metrics=frozenset({"auc"})))) == is_lost
+    assert ("Metrics" in grant.list_losses(rule_losses.Needs(statement=STATEMENT))) == is_lost
 
 
 def test_under_an_egress_policy_only_a_simulation_sends_the_text_of_an_error() -> None:

@@ -5,10 +5,15 @@ import dataclasses
 import pytest
 
 from federation.api.owner_rules.release import Release
+from federation.api.owner_rules.statements import Statement
 from federation.policy import members, rule_losses
 
 NEEDS = rule_losses.Needs(kept_metric="dice", round_seconds=600, rounds=20)
 SERVING = {"metricNames": ["dice", "loss"], "eachRoundMetrics": ["dice"]}
+
+
+def needing(*metrics: str) -> Statement:
+    return Statement(app_digest="sha256:" + "0" * 64, metric_names=metrics, last_round_metrics=metrics)
 
 
 @pytest.mark.parametrize(
@@ -25,8 +30,8 @@ SERVING = {"metricNames": ["dice", "loss"], "eachRoundMetrics": ["dice"]}
         ({"replyIntervalSeconds": 600}, {}, [("release.replyIntervalSeconds", "spec.round.deadlineSeconds")]),
         ({"maximumReplies": 20}, {}, []),
         ({"maximumReplies": 19}, {}, [("release.maximumReplies", "num-server-rounds")]),
-        ({}, {"metrics": frozenset({"loss", "iou"})}, [("release.metricNames", "the app's metrics")]),
-        ({}, {"metrics": frozenset({"loss"}), "rounds": 0}, [("release.metrics", "num-server-rounds")]),
+        ({}, {"statement": needing("loss", "iou")}, [("release.metricNames", "does not get the metrics")]),
+        ({}, {"statement": needing("loss"), "rounds": 0}, [("release.metrics", "num-server-rounds")]),
     ],
 )
 def test_each_loss_names_the_field_of_the_rule_and_that_of_the_training(

@@ -222,7 +222,7 @@ def test_an_error_in_a_step_of_secure_aggregation_is_left_to_its_round() -> None
 def test_an_update_that_a_gate_stops_is_missing_even_if_it_is_the_only_one() -> None:
     single = push("1", ("c", 3), checked=False, sender=events.Sender.OWN_LOOP)
     output = start().handle(single, reply("c", 3, events.Errored(release.STOPPED_CODE, "no budget")))
-    assert read_end(output) == "QuorumLost"
+    assert read_end(output) == "ReplyStopped"
 
 
 def test_a_refused_update_gets_the_remedy_of_its_check() -> None:
