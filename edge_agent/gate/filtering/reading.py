@@ -107,6 +107,11 @@ def read_request(
 ) -> Request:
     """Return what the reply to a message may contain. Raises: replies.Refused if there can be no reply."""
     header = message.header
+    if header.message_type == "get_properties":
+        raise replies.Refused(
+            "only train, evaluate and query messages are answered, so a strategy cannot call get_properties; "
+            "report those numbers as metrics of fit"
+        )
     if header.message_type.partition(".")[0] not in ("train", "evaluate", "query"):
         raise replies.Refused(
             "only train, evaluate and query messages are answered, so a strategy cannot ask for its first "

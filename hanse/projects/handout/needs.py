@@ -82,7 +82,7 @@ def _count_replies(simulation: Simulation) -> tuple[int, int]:
 def _list_integers(simulation: Simulation) -> set[str]:
     """Return the metrics that were always integers.
 
-    Hanse reads its own counts as floats too, so a template's file needs no field that an edge on 0.13.0 lacks.
+    Hanse reads its own counts as floats too, so a template needs no field that an edge on 0.13.0 lacks.
     A private dataset sends noisy averages.
     """
     if simulation.is_private:

@@ -92,7 +92,8 @@ MODEL = {"a": arrays(w=[1.0], n=[1])}
         ),
         ("evaluate", MODEL, MODEL, 'drop "n", "w" from the record "a"'),
         ("query", {}, {"metrics": MetricRecord({"loss": 1.0})}, ""),
-        ("get_properties", {}, {}, "only train, evaluate and query messages"),
+        ("get_properties", {}, {}, "cannot call get_properties"),
+        ("get_parameters", {}, {}, "give it initial_parameters"),
     ],
 )
 def test_each_change_of_a_reply_is_found(tmp_path, kind: str, sent: dict, replied: dict, words: str) -> None:
