@@ -128,7 +128,12 @@ class Decider:
         ):
             if self._backend.is_simulated:  # its rules are copies, which nobody changes
                 return decision.Refused(decided.reason, decided.rule, decided.message)
-        elif isinstance(decided, decision.Allowed) and decided.approval and request.statement:
+        elif (
+            isinstance(decided, decision.Allowed)
+            and decided.approval
+            and decided.verdict
+            and request.statement
+        ):
             name = client_workloads.make_name(assignment.uid, assignment.name)
             used = approval_counts.read_before_start(
                 self._backend.gate.state_directory, decided.approval, name

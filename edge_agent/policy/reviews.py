@@ -106,8 +106,10 @@ def build_approval_request(
     automatic = combining.decide_without_approval(request, policies, now)
     terms, run_config = request.terms, request.sorted_run_config
     has_room = len(run_config) <= approvals.MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS
+    earlier = [verdict.at for each in all_rules for verdict in each.verdicts if verdict.terms == terms]
     return approvals.ApprovalRequest(
         terms=terms,
+        renews=max(earlier, default=None),
         whole_run_config=run_config if has_room and approvals.is_cut(terms.run_config) else None,
         rule=rule,
         warnings=_shorten([*warnings, *dataset_warnings]) or None,

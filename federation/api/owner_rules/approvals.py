@@ -196,6 +196,10 @@ class ApprovalRequest(ApiModel):
     automatic_rule: Annotated[
         _Text, Doc("is a rule that allows it at another time without an approval.", _AGENT)
     ] = ""
+    renews: Annotated[
+        dt.datetime | None,
+        Doc("is the time of an approval of the same terms that no longer suffices, if there is one.", _AGENT),
+    ] = None
     whole_run_config: Annotated[
         Annotated[str, Field(max_length=MAXIMUM_WHOLE_RUN_CONFIG_CHARACTERS)] | None,
         Doc(

@@ -218,7 +218,7 @@ def _lines(review: approvals.Review) -> Iterator[str]:
         changes = [f"{name}: {old!r} is now {new!r}" for name, (old, new) in review.changed_terms().items()]
         title = f"Changes since the approval by {last.by or 'an unknown user'} at {last.at:%Y-%m-%d %H:%M %Z}"
         yield from _section(
-            title, [*(changes or ["none; it has expired"]), *_as_code(review.difference or ())]
+            title, [*(changes or ["none; it has expired or is used up"]), *_as_code(review.difference or ())]
         )
     yield from _section("Note", [sentences.sentence(gap) for gap in review.gaps])
 

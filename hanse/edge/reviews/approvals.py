@@ -297,14 +297,16 @@ def _waiting(policy: client.Object) -> list[tuple[str, approvals.ApprovalRequest
         raise Refused("this edge's agent is newer than this `hanse`; upgrade `hanse`") from error
     # The agent asks again before the approval of a served model expires, so that the model keeps serving.
     settled = [
-        verdict.terms
+        verdict
         for verdict in _verdicts(policy)
         if not verdict.has_expired(now)
         and not (verdict.terms.use is approvals.Use.SERVICE and verdict.expires_soon(now))
     ]
     described = {request.terms.training for request in requests}
     entries: list[tuple[str, approvals.ApprovalRequest | None]] = [
-        (request.terms.training, request) for request in requests if request.terms not in settled
+        (request.terms.training, request)
+        for request in requests
+        if not any(verdict.terms == request.terms and verdict.at != request.renews for verdict in settled)
     ]
     entries += [(name, None) for name in status.get("awaitingApproval") or () if name not in described]
     return [(name, request) for name, request in entries if name not in _names(policy)]
@@ -389,13 +391,20 @@ def _now() -> dt.datetime:
 
 
 async def _record(edge: access.Edge, open_reviews: Sequence[Review], **fields: Any) -> list[str]:
-    fields |= {"by": approvals.bounded(await edge.user()), "at": _now()}
+    fields |= {"by": approvals.bounded(await edge.user())}
     for review in open_reviews:
 
         def extended(policy: client.Object, review: Review = review) -> dict[str, str]:
             terms = review.request.terms
             others = [verdict for verdict in _verdicts(policy) if verdict.terms != terms]
-            text = approvals.annotation_of([*others, approvals.Verdict(terms=terms, **fields)])
+            # Its time tells an approval from the one before, and gives it a count of its own.
+            following = [
+                verdict.at + dt.timedelta(seconds=1)
+                for verdict in _verdicts(policy)
+                if verdict.terms == terms
+            ]
+            verdict = approvals.Verdict(terms=terms, at=max([_now(), *following]), **fields)
+            text = approvals.annotation_of([*others, verdict])
             if len(text) > approvals.MAXIMUM_ANNOTATION_BYTES:
                 raise Refused(
                     f"EdgePolicy {review.policy} cannot hold more than its {len(others)} verdicts; remove "

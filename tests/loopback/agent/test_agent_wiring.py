@@ -20,6 +20,7 @@ from federation.api.statuses import kept_models, reasons
 from federation.apps import owner_settings
 from federation.wire import denials, hanse_pb2
 from federation.wire.messages import assignments, served_models
+from hanse.edge.reviews import approvals as owners_approvals
 from tests.fakes import agent_link, waiting, wired_edge
 from tests.fakes.wired_edge import NAMESPACE, Job, WiredEdge, name_client
 
@@ -218,8 +219,8 @@ async def test_a_run_waits_for_a_wider_rule_and_a_second_run_for_a_new_approval(
 
     async def approve() -> None:
         status = await edge.read_status("EdgePolicy", "owner", lambda status: status.get("requests"))
-        terms = approvals.ApprovalRequest.model_validate(status["requests"][0]).terms
-        verdict = approvals.Verdict(result="Approved", terms=terms, at=edge.now)
+        (listed,) = owners_approvals.waiting_in([await edge.find("EdgePolicy", "owner") | {"status": status}])
+        verdict = approvals.Verdict(result="Approved", terms=listed["terms"], at=edge.now)
         await edge.apply("EdgePolicy", "owner", {approvals.ANNOTATION: approvals.annotation_of([verdict])})
 
     await edge.declare()
