@@ -1,4 +1,4 @@
-"""Finds the JSON and YAML files that an app would carry although it never mentions them.
+"""Finds the JSON, YAML and TOML files that an app would carry although it never mentions them.
 
 Such a file is often a sample of rows or a key. A bundle has every file of these kinds, as in Flower, and goes
 to the hub and to every edge. Only a directory that is about to be packed is checked, never a stored app.
@@ -7,11 +7,12 @@ to the hub and to every edge. Only a directory that is about to be packed is che
 from __future__ import annotations
 
 import ast
+import collections
 import fnmatch
 import json
 import re
 import tomllib
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -19,7 +20,16 @@ from federation.api import sentences
 from federation.apps import bundle
 from hanse.common.session.errors import Refused
 
-SUFFIXES = (".json", ".jsonl", ".yaml", ".yml")
+SUFFIXES = (".json", ".jsonl", ".yaml", ".yml", ".toml")
+
+_SETTINGS_OF_TOOLS = re.compile(
+    r"(pyproject|pylock(\.[^.]+)?|\.?(cargo|cliff|coveragerc|hatch|mise|pdm|pixi|poetry|pylintrc|pyrefly|pytest"
+    r"|ruff|rumdl|taplo|towncrier|tox|ty|_?typos|uv))\.toml",
+    re.IGNORECASE,
+)
+_END_OF_NAME = re.compile(rf"(?:{'|'.join(map(re.escape, SUFFIXES))})(?![\w-])")
+_WILDCARD = re.compile(r"[*?\[{%]")
+_LONGEST_PATH_CHARACTERS = 300
 
 _NO_PATHS = frozenset({"publisher", "fab-exclude"})
 """The keys in pyproject.toml whose values do not say that the app reads a file."""
@@ -48,36 +58,85 @@ def describe(directory: Path, packed: bundle.Bundle) -> str:
 
 def find(files: Mapping[str, bytes]) -> list[str]:
     """Return the files of which neither the source nor pyproject.toml mentions the name or a folder."""
-    sources = [content for name, content in files.items() if name.endswith(".py")]
-    text = b"\n".join([files[bundle.PROJECT_FILE], *sources]).decode(errors="replace")
-    unnamed = [
+    candidates = [
         path
         for path in map(PurePosixPath, sorted(files))
-        if path.suffix in SUFFIXES and not re.search(rf"(?<![\w.-]){re.escape(path.name)}(?![\w-])", text)
+        if path.suffix in SUFFIXES and not _SETTINGS_OF_TOOLS.fullmatch(path.name)
     ]
-    if not unnamed:
+    sources = [content for name, content in files.items() if name.endswith(".py")]
+    text = b"\n".join([files[bundle.PROJECT_FILE], *sources]).decode(errors="replace")
+    named = set(_list_named(text, candidates))
+    if not (unnamed := [path for path in candidates if path not in named]):
         return []
+    folders = {part for path in candidates for part in path.parent.parts}
+    # Parsing is the slow part, and most modules have nothing that could be a path to these files.
+    signs = re.compile("|".join(map(re.escape, (*folders, *SUFFIXES, "config_name"))).encode())
     strings = [*_list_values(_read_project(files).get("tool", {}))]
-    strings += [string for source in sources for string in _list_strings(source)]
-    words = {word for string in strings for word in _split_paths(string)}
+    strings += [string for source in filter(signs.search, sources) for string in _list_strings(source)]
+    paths = [parts for string in set(strings) for parts in _split_paths(string)]
+    named.update(_list_named("\n".join(strings), candidates))
+    named_folders = {_find_folder(parts, folders) for parts in paths}
     # The name of a package also occurs in a logger's name or in build settings.
-    words -= {PurePosixPath(name).parent.name for name in files if name.endswith(".py")}
+    named_folders -= {PurePosixPath(name).parent.name for name in files if name.endswith(".py")}
     # A pattern such as site*.json counts, but one that matches every file of a kind does not.
-    patterns = [word for word in words if word.endswith(SUFFIXES) and word.rpartition(".")[0].strip("*")]
+    patterns = {
+        name
+        for *_, name in paths
+        if name.endswith(SUFFIXES) and _WILDCARD.search(name) and name.rpartition(".")[0].strip("*")
+    }
     return [
         str(path)
         for path in unnamed
-        if words.isdisjoint(path.parent.parts)
+        if path not in named
+        and named_folders.isdisjoint(path.parent.parts)
         and not any(fnmatch.fnmatchcase(path.name, pattern) for pattern in patterns)
     ]
 
 
-def _split_paths(string: str) -> Iterator[str]:
-    """Yield the parts of a path, or of the paths in a command line. A sentence has none."""
+def _list_named(text: str, candidates: Collection[PurePosixPath]) -> Iterator[PurePosixPath]:
+    """Yield the files whose names a text has. It is read once, however many files there are."""
+    by_name = collections.defaultdict(list)
+    for path in candidates:
+        by_name[path.name].append(path)
+    lengths = set(map(len, by_name))
+    for suffix in _END_OF_NAME.finditer(text):
+        window = text[max(suffix.end() - _LONGEST_PATH_CHARACTERS, 0) : suffix.end()]
+        for before, name in ((window[:-length], window[-length:]) for length in lengths):
+            if name in by_name and not re.fullmatch(r"[\w.-]", before[-1:]):
+                written = re.split(r"[^\w./\\-]", before)[-1]
+                yield from _choose_meant(by_name[name], re.findall(r"[^/\\]*[^./\\][^/\\]*", written))
+
+
+def _choose_meant(namesakes: list[PurePosixPath], folders: list[str]) -> list[PurePosixPath]:
+    """Return the files that best match the folders before a name. The start of either path may be missing."""
+    shared = {}
+    for path in namesakes:
+        pairs = list(zip(reversed(path.parent.parts), reversed(folders), strict=False))
+        if all(actual == written for actual, written in pairs):
+            shared[path] = len(pairs)
+    most = max(shared.values(), default=0)
+    return [path for path, count in shared.items() if count == most]
+
+
+def _find_folder(parts: list[str], folders: Collection[str]) -> str:
+    """Return the innermost of these folders in a path; empty if the path leads to one file."""
+    while parts[1:] and _WILDCARD.match(parts[0]):  # as in f"{root}/config/model.yaml"
+        parts = parts[1:]
+    if _is_file_name(parts[-1]) and parts[-1] not in folders and not any(map(_WILDCARD.search, parts)):
+        return ""
+    return next((part for part in reversed(parts) if part in folders), "")
+
+
+def _is_file_name(text: str) -> bool:
+    return bool(PurePosixPath(text).suffix)
+
+
+def _split_paths(string: str) -> Iterator[list[str]]:
+    """Yield the parts of a path, or of each path in a command line. A sentence has none."""
     tokens = string.split()
     for token in tokens:
         if len(tokens) == 1 or "/" in token:
-            yield from re.split(r"[/\\=]", token)
+            yield from (re.split(r"[/\\]", path) for path in token.split("="))
 
 
 def _read_project(files: Mapping[str, bytes]) -> dict[str, Any]:
@@ -100,16 +159,34 @@ def _list_strings(source: bytes) -> Iterator[str]:
         nodes = list(ast.walk(ast.parse(source)))
     except (SyntaxError, ValueError, RecursionError):
         return
-    keys: set[ast.AST | None] = set()
+    consumed: set[ast.AST | None] = set()
     for node in nodes:  # a node comes before its children
         match node:
             case ast.Subscript(slice=key) | ast.Call(func=ast.Attribute(attr="get"), args=[key, *_]):
-                keys.add(key)
+                consumed.add(key)
             case ast.Dict():
-                keys.update(node.keys)
+                consumed.update(node.keys)
             case ast.keyword(arg="config_name", value=ast.Constant(value=str(stem))):  # Hydra adds the suffix
                 yield f"{stem}.yaml"
-            case ast.JoinedStr(values=parts):
-                yield "".join(str(part.value) if isinstance(part, ast.Constant) else "*" for part in parts)
-            case ast.Constant(value=str(string)) if node not in keys:
+            case ast.JoinedStr() | ast.BinOp() | ast.Call() if node not in consumed:
+                yield _join(node, consumed)
+            case ast.Constant(value=str(string)) if node not in consumed:
                 yield string
+
+
+def _join(node: ast.AST, consumed: set[ast.AST | None]) -> str:
+    """Return the path that an expression builds, with * for what is unknown. consumed: gets its pieces."""
+    pieces: list[ast.expr]
+    match node:
+        case ast.Constant(value=str(string)):
+            return string
+        case ast.JoinedStr(values=pieces):
+            separator = ""
+        case ast.BinOp(left=left, op=ast.Div(), right=right):
+            pieces, separator = [left, right], "/"
+        case ast.Call(func=ast.Name(id="Path" | "join") | ast.Attribute(attr="Path" | "join" | "joinpath")):
+            pieces, separator = node.args, "/"
+        case _:
+            return "*"
+    consumed.update(pieces)
+    return separator.join(_join(piece, consumed) for piece in pieces)

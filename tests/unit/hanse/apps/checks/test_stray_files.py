@@ -1,4 +1,4 @@
-"""An app is not packed with a JSON or YAML file that it never mentions."""
+"""An app is not packed with a JSON, YAML or TOML file that it never mentions."""
 
 import re
 from pathlib import Path
@@ -38,6 +38,24 @@ clientapp = "demo.apps:client"
         ("base.yaml", 'hydra.main(config_path=".", config_name="base")', False),
         ("prompts/one.yml", 'open(f"prompts/{name}")', False),
         ("site2.json", 'open(f"site{number}.json")', False),
+        ("config/key.json", 'open("config/model.yaml")', True),
+        ("config/key.json", 'open("config/weights.npz")', True),
+        ("config/key.json", 'open(f"{root}/config/model.yaml")', True),
+        ("config/key.json", 'open(HERE / "config" / "model.yaml")', True),
+        ("config/key.json", 'open(os.path.join(HERE, "config", "model.yaml"))', True),
+        ("config/key.json", 'run("train --config=config/model.yaml")', True),
+        ("private/model.yaml", 'open("config/model.yaml")', True),
+        ("config/model.yaml", 'open("/opt/app/config/model.yaml")', False),
+        ("demo/config/model.yaml", 'open(HERE / "../config/model.yaml")', False),
+        ("config/key.json", 'load(HERE / "config")', False),
+        ("config/key.json", 'load(HERE / "config" / name)', False),
+        ("config/key.json", 'glob("config/*.yaml")', False),
+        ("config/key.json", 'open("config/site_" + name)', False),
+        ("conf.d/key.json", 'load("./conf.d/")', False),
+        ("secrets.toml", "", True),
+        ("secrets.toml", 'open("secrets.toml")', False),
+        ("pylock.toml", "", False),
+        ("demo/ruff.toml", "", False),
     ],
 )
 def test_a_file_is_stray_unless_the_source_mentions_it_or_its_folder(
@@ -45,6 +63,11 @@ def test_a_file_is_stray_unless_the_source_mentions_it_or_its_folder(
 ) -> None:
     files = {"pyproject.toml": PROJECT.encode(), "demo/apps.py": source.encode(), name: b"{}"}
     assert stray_files.find(files) == ([name] if is_stray else [])
+
+
+def test_a_path_excuses_no_namesake_in_another_folder() -> None:
+    files = {"pyproject.toml": PROJECT.encode(), "demo/apps.py": b'open("config/model.yaml")'}
+    assert stray_files.find(files | {"config/model.yaml": b"", "model.yaml": b""}) == ["model.yaml"]
 
 
 @pytest.mark.promise("A stray JSON or YAML file in an app's directory reaches neither hub nor edges")
