@@ -15,7 +15,7 @@ from hanse.installation.distribution import cache
 TRIES = 120
 
 
-def program(name: str, package: str) -> pathlib.Path:
+def program(name: str, package: str, folder: str = "bin") -> pathlib.Path:
     """Return a program: this machine's own, or that of a Debian package, unpacked into Hanse's cache.
 
     The program's libraries must be on this machine. Raises: OSError, CalledProcessError.
@@ -30,7 +30,7 @@ def program(name: str, package: str) -> pathlib.Path:
                 subprocess.run(["apt-get", "download", package], cwd=partial, check=True, capture_output=True)
             (file,) = partial.glob("*.deb")
             subprocess.run(["dpkg-deb", "--extract", file, partial], check=True)
-    return home / "usr" / "bin" / name
+    return home / "usr" / folder / name
 
 
 def apt_get(*words: str) -> int:

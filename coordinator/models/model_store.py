@@ -157,16 +157,16 @@ def save(url: str, files: Mapping[str, bytes | pathlib.Path], key: Key = NO_KEY)
 
 
 def _put(url: str, files: Mapping[str, bytes | pathlib.Path], key: Key) -> None:
-    filesystem, path = _open(url, key)
-    with _translated(url, key):
-        if filesystem.exists(f"{path}/{CARD}"):
-            raise BlobError(f"{url} has a model already, and a stored model is never replaced")
-        if filesystem.exists(path):  # an upload or a deletion was interrupted
-            filesystem.rm(path, recursive=True)
-    if _is_local(filesystem):
-        _save_local(pathlib.Path(path), files)
-    else:
-        _upload(filesystem, path, url, files, key)
+    with _closing(_open(url, key)) as (filesystem, path):
+        with _translated(url, key):
+            if filesystem.exists(f"{path}/{CARD}"):
+                raise BlobError(f"{url} has a model already, and a stored model is never replaced")
+            if filesystem.exists(path):  # an upload or a deletion was interrupted
+                filesystem.rm(path, recursive=True)
+        if _is_local(filesystem):
+            _save_local(pathlib.Path(path), files)
+        else:
+            _upload(filesystem, path, url, files, key)
 
 
 def _card_last(names: Iterable[str]) -> list[str]:
@@ -209,18 +209,20 @@ def _has_patience(url: str) -> bool:
 
 
 def _check(url: str, key: Key) -> None:
-    filesystem, path = _open(url, key, CHECK_SECONDS)
-    if _is_local(filesystem):
-        above = next(place for place in (pathlib.Path(path), *pathlib.Path(path).parents) if place.exists())
-        if not above.is_dir() or not os.access(above, os.W_OK | os.X_OK):
-            raise StoreFailed(url, f"{above} may not be written to; change its owner or its permissions")
-        return
-    probe = f"{path}/.probe-{secrets.token_hex(4)}"
-    with _translated(url, key):
-        filesystem.makedirs(path, exist_ok=True)
-        filesystem.pipe_file(probe, b"Hanse looks whether it may write here.")
-        filesystem.ls(path, detail=False)
-        filesystem.rm_file(probe)
+    with _closing(_open(url, key, CHECK_SECONDS)) as (filesystem, path):
+        if _is_local(filesystem):
+            above = next(
+                place for place in (pathlib.Path(path), *pathlib.Path(path).parents) if place.exists()
+            )
+            if not above.is_dir() or not os.access(above, os.W_OK | os.X_OK):
+                raise StoreFailed(url, f"{above} may not be written to; change its owner or its permissions")
+            return
+        probe = f"{path}/.probe-{secrets.token_hex(4)}"
+        with _translated(url, key):
+            filesystem.makedirs(path, exist_ok=True)
+            filesystem.pipe_file(probe, b"Hanse looks whether it may write here.")
+            filesystem.ls(path, detail=False)
+            filesystem.rm_file(probe)
 
 
 _left_alone: dict[str, threading.Thread] = {}
@@ -264,17 +266,17 @@ def list_rounds(url: str, key: Key = NO_KEY) -> list[int]:
 
 def _versions(url: str, key: Key) -> list[model_versions.Version]:
     """Return the models below ``training_url`` that have a card."""
-    filesystem, path = _open(url, key)
-    versions = []
-    with _translated(url, key):
-        for entry in filesystem.ls(path, detail=False) if filesystem.isdir(path) else ():
-            match = model_versions.NAME.match(pathlib.PurePosixPath(entry).name)
-            if match is None or not filesystem.exists(file := f"{path}/{match[0]}/{CARD}"):
-                continue
-            stored_at = _stored_at(filesystem, url, file, filesystem.info(file))
-            card = _parse_card(filesystem.cat_file(file))
-            versions.append(model_versions.Version(int(match[1]), int(match[2] or 1), card, stored_at))
-    return versions
+    with _closing(_open(url, key)) as (filesystem, path):
+        versions = []
+        with _translated(url, key):
+            for entry in filesystem.ls(path, detail=False) if filesystem.isdir(path) else ():
+                match = model_versions.NAME.match(pathlib.PurePosixPath(entry).name)
+                if match is None or not filesystem.exists(file := f"{path}/{match[0]}/{CARD}"):
+                    continue
+                stored_at = _stored_at(filesystem, url, file, filesystem.info(file))
+                card = _parse_card(filesystem.cat_file(file))
+                versions.append(model_versions.Version(int(match[1]), int(match[2] or 1), card, stored_at))
+        return versions
 
 
 def _parse_card(text: bytes) -> cards.Card:
@@ -295,21 +297,21 @@ def list_models(url: str, key: Key = NO_KEY) -> list[dict[str, Any]]:
 
 
 def _list_models(url: str, key: Key) -> list[dict[str, Any]]:
-    filesystem, path = _open(url, key, CHECK_SECONDS)
-    with _translated(url, key):
-        files = filesystem.find(path, detail=True) if filesystem.isdir(path) else {}
-    sizes: collections.Counter[tuple[str, ...]] = collections.Counter()
-    stored_at = {}
-    for name, details in files.items():
-        parts = tuple(name.lstrip("/").removeprefix(path.lstrip("/")).strip("/").split("/"))
-        sizes[parts[:2]] += int(details.get("size") or 0)
-        if parts[2:] == (CARD,) and model_versions.NAME.match(parts[1]):
-            with _translated(url, key):
-                stored_at[parts[:2]] = _stored_at(filesystem, url, name, details)
-    return [
-        {"training": model[0], "version": model[1], "bytes": sizes[model], "storedAt": moment}
-        for model, moment in sorted(stored_at.items())
-    ]
+    with _closing(_open(url, key, CHECK_SECONDS)) as (filesystem, path):
+        with _translated(url, key):
+            files = filesystem.find(path, detail=True) if filesystem.isdir(path) else {}
+        sizes: collections.Counter[tuple[str, ...]] = collections.Counter()
+        stored_at = {}
+        for name, details in files.items():
+            parts = tuple(name.lstrip("/").removeprefix(path.lstrip("/")).strip("/").split("/"))
+            sizes[parts[:2]] += int(details.get("size") or 0)
+            if parts[2:] == (CARD,) and model_versions.NAME.match(parts[1]):
+                with _translated(url, key):
+                    stored_at[parts[:2]] = _stored_at(filesystem, url, name, details)
+        return [
+            {"training": model[0], "version": model[1], "bytes": sizes[model], "storedAt": moment}
+            for model, moment in sorted(stored_at.items())
+        ]
 
 
 def _stored_at(filesystem: Any, url: str, file: str, details: Mapping[str, Any]) -> float:
@@ -326,8 +328,7 @@ def _stored_at(filesystem: Any, url: str, file: str, details: Mapping[str, Any])
 
 def delete(url: str, key: Key = NO_KEY) -> None:
     """Delete one saved model, its card first. Raises: InvalidStoreError, StoreFailed, OSError."""
-    filesystem, path = _open(url, key)
-    with _translated(url, key):
+    with _closing(_open(url, key)) as (filesystem, path), _translated(url, key):
         filesystem.rm_file(f"{path}/{CARD}")
         filesystem.rm(path, recursive=True)
 
@@ -337,8 +338,7 @@ def read(url: str, name: str, key: Key = NO_KEY) -> bytes:
 
     Raises: InvalidStoreError, StoreFailed, FileNotFoundError, OSError.
     """
-    filesystem, path = _open(url, key)
-    with _translated(url, key):
+    with _closing(_open(url, key)) as (filesystem, path), _translated(url, key):
         data: bytes = filesystem.cat_file(f"{path}/{name}")
         return data
 
@@ -348,16 +348,16 @@ def fetch(url: str, name: str, to: pathlib.Path, key: Key = NO_KEY) -> None:
 
     Raises: InvalidStoreError, StoreFailed, FileNotFoundError, OSError.
     """
-    filesystem, path = _patiently(url, functools.partial(_open, url, key, CHECK_SECONDS))
-    file = f"{path}/{name}"
-    with to.open("wb") as sink, _translated(url, key):
-        size = int(_patiently(url, functools.partial(filesystem.info, file))["size"])
-        if size > (free := shutil.disk_usage(to).free):
-            raise StoreFailed(url, f"{name} has {size} bytes, but only {free} are free here; make room")
-        read_range = filesystem.read_range if url.startswith("s3://") else filesystem.cat_file
-        for start in range(0, size, COPY_CHUNK_BYTES):
-            end = min(start + COPY_CHUNK_BYTES, size)
-            sink.write(_patiently(url, functools.partial(read_range, file, start=start, end=end)))
+    with _closing(_patiently(url, functools.partial(_open, url, key, CHECK_SECONDS))) as (filesystem, path):
+        file = f"{path}/{name}"
+        with to.open("wb") as sink, _translated(url, key):
+            size = int(_patiently(url, functools.partial(filesystem.info, file))["size"])
+            if size > (free := shutil.disk_usage(to).free):
+                raise StoreFailed(url, f"{name} has {size} bytes, but only {free} are free here; make room")
+            read_range = filesystem.read_range if url.startswith("s3://") else filesystem.cat_file
+            for start in range(0, size, COPY_CHUNK_BYTES):
+                end = min(start + COPY_CHUNK_BYTES, size)
+                sink.write(_patiently(url, functools.partial(read_range, file, start=start, end=end)))
 
 
 def prune(
@@ -378,6 +378,16 @@ def _prune(url: str, keep_rounds: int, key: Key, latest: int | None, in_use: Col
     for version in surplus:
         delete(f"{url}/{version.name}", key)
     return [version.round for version in surplus]
+
+
+@contextlib.contextmanager
+def _closing(opened: tuple[Any, str]) -> Iterator[tuple[Any, str]]:
+    """Yield the result of `_open`, and then close its connection."""
+    try:
+        yield opened
+    finally:
+        if isinstance(opened[0], verified_stores.Connected):
+            opened[0].disconnect()
 
 
 def _open(url: str, key: Key, patience_seconds: float = object_stores.PATIENCE_SECONDS) -> tuple[Any, str]:

@@ -2,19 +2,20 @@
 
 import contextlib
 import json
+import random
 import socketserver
 import ssl
-import subprocess
-import sys
 import threading
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric import ed25519
+from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 
 from coordinator.models import model_store
 from federation.trust import identity
-from tests.fakes import certificates
+from tests.fakes import certificates, file_servers
 
 LOGIN = {"username": "hanse", "password": "hush"}
 
@@ -85,45 +86,65 @@ def test_a_server_without_tls_needs_the_users_consent() -> None:
         assert passwords == ["hush"]
 
 
-PARAMIKO = """
-class MissingHostKeyPolicy:
-    def missing_host_key(self, client, hostname, key): pass
-class AutoAddPolicy(MissingHostKeyPolicy): pass
-class WarningPolicy(MissingHostKeyPolicy): pass
-class RejectPolicy(MissingHostKeyPolicy): pass
-class BadHostKeyException(Exception): pass
-
-class SSHClient:
-    def load_system_host_keys(self): pass
-    def close(self): pass
-    def set_missing_host_key_policy(self, policy):
-        self.policy = policy() if isinstance(policy, type) else policy
-    def connect(self, hostname, port=22, username=None, password=None):
-        self.policy.missing_host_key(self, hostname, b"unknown")
-        print("received", password)
-        raise PermissionError("no")
-"""
-"""The part of paramiko that meets a server with an unknown key, which refuses every login."""
-
-CHECK = """
-import sys
-from coordinator.models import model_store
-try:
-    model_store.check("sftp://127.0.0.1/m", model_store.Key({"options.json": sys.argv[1].encode()}))
-except model_store.StoreFailed as error:
-    print(error)
-"""
+def store_and_fetch(url: str, key: model_store.Key, place: Path) -> None:
+    """The model is larger than a chunk of `fetch`."""
+    model = random.Random(181).randbytes(model_store.COPY_CHUNK_BYTES + 300_000)
+    model_store.check(url, key)
+    for number in (1, 2):
+        card = json.dumps({"round": number, "sha256": str(number)}).encode()
+        model_store.add(url, card, {model_store.MODEL: model if number == 2 else b"old"}, key)
+    assert model_store.prune(url, 1, key, in_use=()) == [1]
+    assert model_store.list_rounds(url, key) == [2]
+    model_store.fetch(f"{url}/2", model_store.MODEL, place / "fetched", key)
+    assert (place / "fetched").read_bytes() == model
 
 
-@pytest.mark.slow
-def test_an_unknown_host_key_needs_the_users_consent(tmp_path: Path) -> None:
-    """Only users of SFTP install paramiko. fsspec would keep its stand-in, so this needs another process."""
-    (tmp_path / "paramiko.py").write_text(PARAMIKO)
+@pytest.mark.machine
+def test_vsftpd_with_its_defaults_stores_a_model(tmp_path: Path) -> None:
+    authority = certificates.Authority()
+    issued = authority.server(identity.CoordinatorIdentity("hanse.local"), dns=["localhost"])
+    key = model_store.Key({"options.json": b"{}", "ca.crt": authority.bundle_pem})
+    with file_servers.serve_ftp(tmp_path, issued.key_pem + issued.chain_pem) as url:
+        store_and_fetch(f"{url}/team/training", key, tmp_path)
 
-    def check(**options: str) -> str:
-        command = [sys.executable, "-c", CHECK, json.dumps(LOGIN | options)]
-        return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
 
-    refused = check()
-    assert 'set "host_key_policy": "auto_add"' in refused and "hush" not in refused
-    assert "received hush" in check(host_key_policy="auto_add")
+def generate_ssh_key() -> tuple[bytes, str]:
+    key = ed25519.Ed25519PrivateKey.generate()
+    private = key.private_bytes(Encoding.PEM, PrivateFormat.OpenSSH, NoEncryption())
+    return private, key.public_key().public_bytes(Encoding.OpenSSH, PublicFormat.OpenSSH).decode()
+
+
+@pytest.mark.machine
+@pytest.mark.promise("An SFTP store is verified with the known hosts, and a revoked key is refused")
+def test_sshd_is_verified_whatever_else_known_hosts_has(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (host_private, host), (user_private, user), (_, other) = (generate_ssh_key() for _ in range(3))
+    (tmp_path / "id").write_bytes(user_private)
+    login = {"username": file_servers.USER, "key_filename": str(tmp_path / "id"), "allow_agent": False}
+    monkeypatch.setenv("HOME", str(tmp_path))
+
+    def build_key(*lines: str, **options: str) -> model_store.Key:
+        files = {"known_hosts": "\n".join(lines).encode()} if lines else {}
+        return model_store.Key({"options.json": json.dumps(login | options).encode(), **files})
+
+    with file_servers.serve_sftp(host_private, user.encode()) as (port, folder, sessions):
+        url, name = f"sftp://127.0.0.1:{port}{folder}/models", f"[127.0.0.1]:{port}"
+        unusual = (f"@cert-authority * {other}", f"@revoked * {other}", "damaged ssh-rsa A", "# a comment")
+        for key, cause in (
+            (build_key(*unusual), 'set "host_key_policy": "auto_add"'),
+            (build_key(f"{name} {other}"), "differs from the one in known_hosts"),
+            (build_key(f"{name} {host}", f"@revoked * {host}"), "is marked @revoked"),
+            (build_key(f"@revoked * {host}", host_key_policy="auto_add"), "is marked @revoked"),
+        ):
+            with pytest.raises(model_store.StoreFailed, match=cause):
+                model_store.check(url, key)
+        assert "Accepted" not in (folder / "log").read_text()
+
+        store_and_fetch(url, build_key(*unusual, f"{name}\t{host} a comment"), tmp_path)
+        model_store.check(url, build_key(host_key_policy="auto_add"))
+        (tmp_path / ".ssh").mkdir()
+        (tmp_path / ".ssh/known_hosts").write_text("\n".join([*unusual, f"{name} {host}"]))
+        model_store.check(url, build_key())
+        for session in sessions:  # each ends when its connection is closed
+            session.wait(120)
