@@ -1114,6 +1114,11 @@ spec:
                           Populated by the edge agent.
                         maxLength: 400
                         type: string
+                      renews:
+                        description: renews is the time of an approval of the same terms that no longer suffices,
+                          if there is one. Populated by the edge agent.
+                        format: date-time
+                        type: string
                       wholeRunConfig:
                         description: wholeRunConfig is the complete run config, if terms.runConfig is truncated
                           and it fits into the status. Populated by the edge agent.

@@ -1054,8 +1054,8 @@ spec:
                           type: string
                         credentials:
                           description: credentials references the Secret for the server. It contains either MLFLOW_TRACKING_USERNAME
-                            and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt. Can be
-                            updated at any time.
+                            and MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt and MLFLOW_WORKSPACE.
+                            Can be updated at any time.
                           properties:
                             secretName:
                               description: secretName is the name of a Secret in the same namespace. Required. Limited

@@ -115,6 +115,8 @@ async def export(
         version, note = await _log_model(client, target, run, trained, directory, blobs)
         await client.end_run(run, _STATUSES.get(trained.training.phase, "FINISHED"), ended_at)  # type: ignore[call-overload]
     url = f"{client.url}/#/experiments/{run.experiment}/runs/{run.id}"
+    if client.workspace:
+        url += f"?workspace={client.workspace}"
     log.info("training logged in MLflow", uri=url, round=last)
     return Logged(url, last, version, note)
 

@@ -14,6 +14,7 @@ import dataclasses
 import functools
 import os
 import pathlib
+import re
 import socket
 import ssl
 import tempfile
@@ -39,6 +40,9 @@ CA: Final = "ca.crt"
 """The key in a Secret that holds the certificates of the CAs that issued the server's certificate."""
 CA_FILE: Final = "MLFLOW_TRACKING_SERVER_CERT_PATH"
 """MLflow's variable for a file with such certificates."""
+
+WORKSPACE: Final = "MLFLOW_WORKSPACE"
+"""MLflow's variable, and the key in a Secret, that selects a team's part of a shared server."""
 
 FIXED_SETTINGS: Final = {
     "MLFLOW_DISABLE_TELEMETRY": "true",
@@ -88,11 +92,11 @@ class Run:
 class Client:
     """The calls that an export needs, each of which can raise TrackerFailed. `connect` creates it."""
 
-    def __init__(self, url: str) -> None:
+    def __init__(self, url: str, workspace: str) -> None:
         import mlflow
 
         mlflow_requests.register()
-        self.url = url
+        self.url, self.workspace = url, workspace
         self._mlflow = mlflow.MlflowClient(tracking_uri=url, registry_uri=url)
 
     async def experiment(self, name: str) -> str:
@@ -207,6 +211,13 @@ class Client:
                 )
             case ssl.SSLError() as failure:
                 return _refused(self.url, f"TLS fails ({failure}); check whether it speaks https")
+        if (
+            isinstance(error, exceptions.MlflowException)
+            and error.error_code == "FEATURE_DISABLED"
+            and self.workspace
+        ):
+            step = f"start it with --enable-workspaces, or remove {WORKSPACE}"
+            return _refused(self.url, f'it has no workspaces, but "{self.workspace}" was selected; {step}')
         if isinstance(error, exceptions.MlflowException) and (
             isinstance(error, exceptions.RestException) or error.error_code == "INVALID_PARAMETER_VALUE"
         ):
@@ -251,8 +262,12 @@ async def connect(url: str, credentials: Mapping[str, str]) -> AsyncIterator[Cli
         try:
             proxy = http_requests.proxy_for(url, os.environ)
             mlflow_requests.build_authorization(credentials)
+            workspace = credentials.get(WORKSPACE, "").strip()
+            if not re.fullmatch(r"[\w.-]*", workspace, re.ASCII):
+                raise ValueError(f"{WORKSPACE} is not a name; use only letters, digits and hyphens")
             settings = {
                 **FIXED_SETTINGS,
+                WORKSPACE: workspace,
                 **{name: credentials[name] for name in mlflow_requests.CREDENTIALS if name in credentials},
                 **_choose_trusted(credentials.get(CA, ""), pathlib.Path(scratch)),
                 "MLFLOW_HTTP_REQUEST_TIMEOUT": str(max(1, int(ANSWER_SECONDS))),
@@ -264,7 +279,7 @@ async def connect(url: str, credentials: Mapping[str, str]) -> AsyncIterator[Cli
             sentence = f"The settings for MLflow cannot be used: {why}."
             raise TrackerFailed(reasons.TrainingReason.TRACKER_REFUSED, sentence) from error
         with _environment(settings):
-            yield Client(url)
+            yield Client(url, workspace)
 
 
 def import_library() -> None:

@@ -9,6 +9,7 @@ rounds.
 from __future__ import annotations
 
 import contextlib
+import dataclasses
 import datetime as dt
 import json
 import pathlib
@@ -19,7 +20,7 @@ from typing import Any, Final, cast
 
 from coordinator.models import training_status
 from coordinator.models.runs import Record, flat
-from federation.api.statuses import reasons
+from federation.api.statuses import failure_text, reasons
 from federation.apps import bundle
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
@@ -29,6 +30,7 @@ from federation.models.cards import Card
 _REPORT: Final = "report.json"
 _URL_SECRETS: Final = re.compile(r"(?<=//)[^/]*@|\?.*")
 _START: Final = b'{"round":'
+_WITHHELD: Final = "(the text stays on the machine that ran the simulation)"
 
 
 def started_at(run: Record) -> float:
@@ -52,8 +54,23 @@ def _seconds(time: str | None) -> float | None:
 
 def description(run: Record) -> str:
     """Return the user's note, or else why the training has ended."""
-    ending = training_status.explanation(run.training.status).message if run.training.has_ended else ""
-    return run.notes.note or ending
+    if run.notes.note or not run.training.has_ended:
+        return run.notes.note
+    status = run.training.status
+    if not run.simulation:
+        return training_status.explanation(status).message
+    # Unlike a real edge, a simulated one reports the text of an error, which can quote a cell. The lines
+    # after the ending's sentence have it, and so may the traceback of a ServerApp that has read the reply.
+    ending, lines = training_status.message(status), []
+    for cause in failure_text.of_clusters(status.clusters):
+        if cause.reason != reasons.ClusterReason.CLIENT_APP_FAILED:
+            continue
+        for error in filter(None, cause.errors):
+            ending = ending.replace(error, _WITHHELD)
+        kind = next(iter(cause.errors)).partition(":")[0]
+        error = f"{kind}: {_WITHHELD}" if cause.location and kind.isidentifier() else _WITHHELD
+        lines.append(dataclasses.replace(cause, errors={error: cause.clusters}).line())
+    return "\n".join([ending, *lines])
 
 
 def model_settings(run: Record) -> dict[str, Any]:

@@ -63,7 +63,7 @@ async def _export(request: Request) -> export.Logged:
     credentials = dict(os.environ)
     if ca_file := os.environ.get(mlflow_client.CA_FILE):
         credentials[mlflow_client.CA] = await asyncio.to_thread(pathlib.Path(ca_file).read_text, "utf-8")
-    record = Record(Training(request.training), notes=request.notes)
+    record = Record(Training(request.training), simulation=request.directory.name, notes=request.notes)
     async with mlflow_client.connect(request.url, credentials) as client:
         return await export.export(
             client, request.target, record, request.directory, request.configuration, request.blobs

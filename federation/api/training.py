@@ -787,7 +787,8 @@ class MlflowTracking(ApiModel):
         TrackerSecret | None,
         Doc(
             "references the Secret for the server. It contains either MLFLOW_TRACKING_USERNAME and "
-            "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt.",
+            "MLFLOW_TRACKING_PASSWORD, or MLFLOW_TRACKING_TOKEN, and optionally ca.crt and "
+            "MLFLOW_WORKSPACE.",
             Change.ANY_TIME,
         ),
     ] = None

@@ -100,7 +100,7 @@ TrackerUrl = Annotated[
         metavar="URL",
         help="Log the run to this MLflow server, or to wandb://ENTITY/PROJECT when it ends. MLflow "
         "credentials come from MLFLOW_TRACKING_USERNAME and MLFLOW_TRACKING_PASSWORD, or "
-        "MLFLOW_TRACKING_TOKEN.",
+        "MLFLOW_TRACKING_TOKEN, and the workspace from MLFLOW_WORKSPACE.",
     ),
 ]
 

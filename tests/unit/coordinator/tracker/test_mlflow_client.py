@@ -197,3 +197,23 @@ async def test_a_certificate_needs_the_secrets_ca_or_one_of_the_system(
         assert await experiment(url, {"ca.crt": authority.read_text()}) == "7"
         monkeypatch.setenv("SSL_CERT_FILE", str(authority))
         assert await experiment(url) == "7"
+
+
+async def test_the_workspace_of_the_credentials_goes_with_each_request(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """A server without workspaces would put the run among those of all teams, so it gets nothing."""
+    monkeypatch.setenv(mlflow_client.WORKSPACE, "of-the-pod")
+    requests: list[str] = []
+    credentials = {mlflow_client.WORKSPACE: "cardiology\n"}
+    with wrong_servers.serve(EXPERIMENT[:-1] + b', "workspaces_enabled": true}', requests=requests) as url:
+        async with mlflow_client.connect(url, credentials) as client:
+            await client.experiment("cardiology")
+            await client.upload(mlflow_client.Run("r", "7", "mlflow-artifacts:/7"), "model", b"x")
+        assert len(requests) > 1 and all("X-MLFLOW-WORKSPACE: cardiology" in head for head in requests)
+        await experiment(url)
+        assert "WORKSPACE" not in requests[-1]
+    with wrong_servers.serve(EXPERIMENT) as url:
+        with pytest.raises(mlflow_client.TrackerFailed, match="or remove MLFLOW_WORKSPACE"):
+            await experiment(url, credentials)
+        assert await experiment(url) == "7"

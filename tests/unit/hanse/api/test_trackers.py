@@ -17,7 +17,7 @@ from typer import testing
 import hanse
 from hanse import pyfunc
 from hanse.cli.root import app
-from tests.fakes import finished_runs, mlflow, stored_models, wandb
+from tests.fakes import finished_runs, histories, mlflow, stored_models, wandb
 
 
 @pytest.fixture(autouse=True)
@@ -51,6 +51,32 @@ def test_mlflow_gets_notes_and_model_settings_and_follows_edits() -> None:
         hanse.run("a").edit(name="final", untag="draft")
         track(server.url)
         assert (run["tags"]["mlflow.runName"], run["tags"]["hanse.tags"]) == ("final", "paper")
+
+
+@pytest.mark.slow
+@pytest.mark.promise("A tracker does not get the text of a simulated edge's error")
+def test_a_failure_is_tracked_with_its_type_and_line_but_without_its_text() -> None:
+    raised = "ValueError: could not convert string to float: 'Meier'"
+    traceback = f'  File "ward/task.py", line 9, in load\n    age = float(cell)\n{raised}'
+    members = [
+        {"name": name, "state": "Failed", "reason": "ClientAppFailed", "message": message}
+        for name, message in (("bonn", f"ward/task.py:9: {raised}\n{traceback}"), ("kiel", "Meier: no age"))
+    ]
+    failed = {
+        "type": "Failed",
+        "status": "True",
+        "message": f"Too few replied: Meier: no age.\nbonn: {raised}",
+    }
+    directory = Path("hanse-runs/failed")
+    histories.status(directory, phase="Failed", members=members, conditions=[failed])
+    state = json.loads((directory / "status.json").read_text())
+    state["training"]["metadata"]["uid"] = "uid-9"
+    (directory / "status.json").write_text(json.dumps(state))
+    with mlflow.serve() as server:
+        testing.CliRunner().invoke(app, ["track", str(directory), "--to", server.url])
+    (run,) = server.runs.values()
+    assert "Meier" not in str(run)
+    assert "bonn: ward/task.py:9: ValueError: (the text stays" in run["tags"]["mlflow.note.content"]
 
 
 @pytest.mark.slow
