@@ -71,6 +71,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
             with contextlib.suppress(OSError):
                 options.last_words.write_text(str(error))
             return 1
+    if serving.is_predicting:
+        parent_death.leave(0)
     return 0
 
 

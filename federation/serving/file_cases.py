@@ -63,7 +63,7 @@ def ask(
     tensors = dict(further_inputs)
     if predictor.file_input is not None and file is not None:
         if not file.stat().st_size:
-            raise protocol.InvalidRequest("the file is empty")
+            raise protocol.InvalidRequest("the file is empty", "the file is empty; choose another one")
         tensors[predictor.file_input.name] = np.array([file], object)
     place = directory / "outputs"
     place.mkdir()

@@ -1,8 +1,8 @@
 """Converts a request to a case of a predictor with files, and its answer back. It blocks.
 
-The server has stored the request's body in a file. That body is either the case's file itself, with any
-further inputs in the URL's query, or a request of the protocol in which the file is one element of BYTES. In
-JSON, which has no bytes, that element is in base64.
+The server has stored the request's body in a file. That body is the case's file itself, with any further
+inputs in the URL's query, or a multipart form, or a request of the protocol in which the file is one element
+of BYTES. In JSON, which has no bytes, that element is in base64.
 """
 
 from __future__ import annotations
@@ -10,92 +10,166 @@ from __future__ import annotations
 import base64
 import dataclasses
 import json
+import mmap
 import os
 import pathlib
+import re
 import struct
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, BinaryIO
 
 import numpy as np
 
-from federation.serving import file_cases, predictors, protocol
+from federation.serving import file_cases, multipart, predictors, protocol
 
 EXTENSION = "extension"
 """The parameter of the query that says which of the declared kinds of file the request has."""
+
+FORM = "application/vnd.hanse.form"
+"""What the page of `hanse serve` accepts: files as binary data, values in JSON, and errors for people."""
+
+WARNING_HEADER = "Hanse-Warning"
 
 MAXIMUM_BYTES_IN_MEMORY = 16 * 2**20
 """Of a request's JSON and of its other tensors."""
 
 _LENGTH = struct.Struct("<I")
 _BLOCK_BYTES = 2**20
+_ENVELOPE = re.compile(rb'(\xef\xbb\xbf)?\s*\{.*?"inputs"\s*:\s*\[\s*\{', re.DOTALL)
+"""How the protocol's JSON begins. A large one cannot be parsed, and still must not pass for the file."""
 
 
 @dataclasses.dataclass(frozen=True)
 class Upload:
-    """A request whose body is in a file, alone in a private directory.
-
-    Attributes:
-        is_raw: The body is the case's file.
-        wants_json: A raw request wants all outputs, instead of the first file.
-    """
+    """A request whose body is in a file, alone in a private directory. The last fields are its headers."""
 
     body: pathlib.Path
     query: Mapping[str, str]
     json_length: int | None
-    is_raw: bool
-    wants_json: bool
+    content_type: str
+    accept: str
 
 
 @dataclasses.dataclass(frozen=True)
 class Download:
-    """An answer that is one file."""
+    """An answer with files, which are never in memory as a whole."""
 
-    path: pathlib.Path
-    name: str
-    warning: str
+    parts: Sequence[bytes | pathlib.Path]
+    headers: Mapping[str, str]
 
 
 def answer(
     predictor: predictors.Predictor, model: str, version: str, upload: Upload
 ) -> protocol.Body | Download:
     """Return the answer to a request. Raises: as `file_cases.ask`."""
-    directory, file = upload.body.parent, None
-    if predictor.file_input is None:
-        request = predictor.read(protocol.Body(upload.body.read_bytes(), upload.json_length))
-    else:
-        file = file_cases.place_input(predictor.file_input, directory, upload.query.get(EXTENSION, ""))
-        request = (
-            _read_raw(predictor, upload, file) if upload.is_raw else _read_tensors(predictor, upload, file)
-        )
-        upload.body.unlink(missing_ok=True)
-    case = file_cases.ask(predictor, file, request.inputs, directory)
-    if upload.is_raw and predictor.file_outputs and not upload.wants_json:
+    file, request, is_protocol = _read(predictor, upload)
+    upload.body.unlink(missing_ok=True)
+    case = file_cases.ask(predictor, file, request.inputs, upload.body.parent)
+    if upload.accept == FORM:
+        wanted = {name: name in predictor.file_outputs for name in case.outputs}
+        request = dataclasses.replace(request, outputs=wanted)
+    elif not is_protocol and predictor.file_outputs and not upload.accept.startswith("application/json"):
         first = next(iter(predictor.file_outputs.values()))
         path = case.outputs[first.name]
         name = first.name + file_cases.find_extension(first, path.name)
-        return Download(path, name, protocol.warning_text(case.warnings))
+        headers = {"Content-Disposition": f"attachment; filename={json.dumps(name)}"}
+        if warning := protocol.warning_text(case.warnings):
+            headers[WARNING_HEADER] = json.dumps(warning)
+        return Download([path], headers)
     outputs = dict(case.outputs)
     for name in predictor.file_outputs:
-        content = outputs[name].read_bytes()
         is_binary = request.outputs.get(name, request.is_binary)
-        outputs[name] = np.array([content if is_binary else base64.b64encode(content)], object)
-    return protocol.write(model, version, request, outputs, case.warnings)
+        outputs[name] = np.array([b"" if is_binary else base64.b64encode(outputs[name].read_bytes())], object)
+    return _insert_files(protocol.write(model, version, request, outputs, case.warnings), predictor, case)
 
 
-def _read_raw(predictor: predictors.Predictor, upload: Upload, file: pathlib.Path) -> protocol.Request:
-    assert predictor.file_input is not None
+def _insert_files(
+    body: protocol.Body, predictor: predictors.Predictor, case: file_cases.Answer
+) -> protocol.Body | Download:
+    """Put each file where the binary data of an answer have an empty element for it."""
+    if body.json_length is None:
+        return body
+    head, start = protocol.head_of(body.data, body.json_length), body.json_length
+    parts: list[bytes | pathlib.Path] = []
+    for entry in head["outputs"]:
+        if (size_bytes := _read_size(entry)) is None:
+            continue
+        if output := predictor.file_outputs.get(entry["name"]):
+            path = case.outputs[output.name]
+            file_bytes, extension = path.stat().st_size, file_cases.find_extension(output, path.name)
+            entry["parameters"] = {"binary_data_size": _LENGTH.size + file_bytes, EXTENSION: extension}
+            parts += [_LENGTH.pack(file_bytes), path]
+        else:
+            parts.append(body.data[start : start + size_bytes])
+        start += size_bytes
+    text = json.dumps(head).encode()
+    return Download([text, *parts], {protocol.JSON_LENGTH: str(len(text))})
+
+
+def _read(
+    predictor: predictors.Predictor, upload: Upload
+) -> tuple[pathlib.Path | None, protocol.Request, bool]:
+    """Return the case's file, its further inputs, and whether the client speaks the protocol."""
+    if predictor.file_input is None:
+        return None, predictor.read(protocol.Body(upload.body.read_bytes(), upload.json_length)), True
+    media_type = upload.content_type.partition(";")[0].strip().lower()
+    if media_type == "multipart/form-data" and upload.body.stat().st_size:
+        return *_read_multipart(predictor, upload), False
+    file = file_cases.place_input(predictor.file_input, upload.body.parent, upload.query.get(EXTENSION, ""))
+    is_triton_raw = upload.json_length == 0
+    if not is_triton_raw and (
+        upload.json_length or media_type == "application/json" or _is_envelope(predictor.file_input, upload)
+    ):
+        return file, _read_tensors(predictor, upload, file), True
     upload.body.rename(file)
-    booleans = {tensor.name for tensor in predictor.inputs if tensor.data_type == "BOOL"}
-    values = {
-        name: {"true": True, "false": False}.get(text, text) if name in booleans else text
-        for name, text in upload.query.items()
-        if name != EXTENSION
-    }
+    request = _read_texts(predictor, upload.query)
+    return file, dataclasses.replace(request, is_binary=is_triton_raw), is_triton_raw
+
+
+def _is_envelope(file_input: protocol.Tensor, upload: Upload) -> bool:
+    """Whether a body is the protocol's JSON. Neither `curl -d` nor Triton's client declares that type."""
+    if upload.accept == FORM or any("json" in extension for extension in file_input.extensions):
+        return False
+    with upload.body.open("rb") as body:
+        return bool(_ENVELOPE.match(body.read(_BLOCK_BYTES)))
+
+
+def _read_multipart(predictor: predictors.Predictor, upload: Upload) -> tuple[pathlib.Path, protocol.Request]:
+    """Copy the file out of a form. Its other fields are further inputs."""
+    assert predictor.file_input is not None
+    name, texts, text_bytes = predictor.file_input.name, dict(upload.query), 0
+    with upload.body.open("rb") as body:
+        with mmap.mmap(body.fileno(), 0, access=mmap.ACCESS_READ) as content:
+            fields = multipart.list_fields(content, upload.content_type)
+        files = [field for field in fields if field.file_name is not None]
+        if len(files) != 1:
+            raise protocol.InvalidRequest(
+                f"the form has {len(files)} files; send exactly one, as with curl -F {name}=@FILE"
+            )
+        for field in fields:
+            if field.file_name is None:
+                body.seek(field.start)
+                texts[field.name] = _read_small(body, field.end - field.start, text_bytes).decode(
+                    errors="replace"
+                )
+                text_bytes += field.end - field.start
+        (sent,) = files
+        kind = texts.get(EXTENSION) or sent.file_name or ""
+        file = file_cases.place_input(predictor.file_input, upload.body.parent, kind)
+        body.seek(sent.start)
+        _copy(name, body, sent.end - sent.start, file)
+    return file, _read_texts(predictor, texts)
+
+
+def _read_texts(predictor: predictors.Predictor, texts: Mapping[str, str]) -> protocol.Request:
+    """Read the further inputs of a case from a query or from the fields of a form."""
+    assert predictor.file_input is not None
+    values = {name: text for name, text in texts.items() if name != EXTENSION}
     try:
         return predictor.read(protocol.Body(json.dumps(values | {predictor.file_input.name: ""}).encode()))
     except protocol.WrongForm as error:
         raise protocol.InvalidRequest(
-            f"{error.reason}; further inputs go into the URL, as ?NAME=VALUE"
+            f"{error.reason}; further inputs go into the URL, as ?NAME=VALUE", error.for_people
         ) from None
 
 
@@ -164,6 +238,10 @@ def _copy_element(name: str, body: BinaryIO, size_bytes: int, file: pathlib.Path
         raise protocol.InvalidRequest(
             f"input {name} must be one element, with its length in 4 bytes before it"
         )
+    _copy(name, body, left_bytes, file)
+
+
+def _copy(name: str, body: BinaryIO, left_bytes: int, file: pathlib.Path) -> None:
     with file.open("wb") as copy:
         while left_bytes:
             if not (block := body.read(min(left_bytes, _BLOCK_BYTES))):

@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp import web
 
-from federation.serving import predictors
+from federation.serving import predictors, request_limits
 
 _STATIC = Path(__file__).with_name("static")
 _FILES = {"/": "form.html", "/form.js": "form.js", "/form.css": "form.css"}
@@ -23,11 +23,15 @@ _HEADERS = {
 }
 
 
-def routes(name: str, version: str, predictor: predictors.Predictor) -> list[web.RouteDef]:
+def routes(
+    name: str, version: str, predictor: predictors.Predictor, limits: request_limits.Limits
+) -> list[web.RouteDef]:
     async def describe(_: web.Request) -> web.Response:
         about = {"name": name, "version": version, "description": predictor.description}
         downloads = {name: tensor.extensions[0] for name, tensor in predictor.file_outputs.items()}
-        return web.json_response({**about, "fields": _fields(predictor), "downloads": downloads})
+        return web.json_response(
+            {**about, "fields": _fields(predictor), "downloads": downloads, "maximumBytes": limits.body_bytes}
+        )
 
     files = (web.get(path, functools.partial(_file, file)) for path, file in _FILES.items())
     return [*files, web.get("/form.json", describe)]

@@ -36,6 +36,7 @@ from __future__ import annotations
 
 import atexit
 import contextlib
+import dis
 import functools
 import importlib
 import inspect
@@ -128,7 +129,7 @@ class Predictor:
         try:
             return protocol.read(body.data, body.json_length, self.inputs, self.optional, self.table)
         except protocol.WrongForm as error:
-            raise protocol.WrongForm(error.reason, self._short_example) from error
+            raise protocol.WrongForm(error.reason, self._short_example, error.for_people) from error
 
     @functools.cached_property
     def _short_example(self) -> str:
@@ -150,7 +151,8 @@ class Predictor:
         try:
             outputs = self.call(inputs, directory=directory) if self._takes_directory else self.call(inputs)
         except ValueError as error:
-            raise protocol.InvalidRequest(str(error) or "the model cannot use these values") from error
+            text = str(error) or "the model cannot use these values"
+            raise protocol.InvalidRequest(text, text if _is_worded_by_app(error) else "") from error
         except SystemExit as error:  # as a wrapped command does for a bad file
             raise RuntimeError(f"the predictor called exit({error.code})") from error
         except OverflowError as error:
@@ -215,6 +217,19 @@ class Predictor:
             return None
         fill: Any = "" if tensor.data_type == protocol.BYTES else 0
         return np.full([max(size, 1) for size in tensor.shape], fill)
+
+
+def _is_worded_by_app(error: Exception) -> bool:
+    """Whether a `raise` in the app or in its template has chosen the text. Libraries address programmers."""
+    innermost = error.__traceback__
+    assert innermost is not None
+    while innermost.tb_next is not None:
+        innermost = innermost.tb_next
+    code = innermost.tb_frame.f_code
+    package = innermost.tb_frame.f_globals.get("__name__", "").partition(".")[0]
+    is_installed = bool({"site-packages", "dist-packages"} & {*pathlib.Path(code.co_filename).parts})
+    is_library = package in sys.stdlib_module_names or (is_installed and package != "federation")
+    return not is_library and code.co_code[innermost.tb_lasti :][:1] == bytes([dis.opmap["RAISE_VARARGS"]])
 
 
 def _pairs(name: str, declared: Any) -> dict[str, tuple[float, float]]:

@@ -1,7 +1,8 @@
 """Converts requests and answers of the Open Inference Protocol V2 to named numpy arrays and back. Pure.
 
 A body is JSON, or JSON followed by the bytes of tensors (the extension for binary tensor data, which the
-clients of Triton and KServe use by default). The header JSON_LENGTH then has the length of the JSON.
+clients of Triton and KServe use by default). The header JSON_LENGTH then has the length of the JSON. If that
+is 0, the body has only the bytes of the model's single input, and all outputs are binary.
 
 Three additions: `null` in a floating-point tensor is NaN, because JSON has no NaN, in requests and answers.
 Whole numbers are accepted for floating-point inputs, and the shape [N, 1] for [N]. A model that describes its
@@ -51,6 +52,9 @@ _LIST = re.compile(rb"(\xef\xbb\xbf)?\s*\[")
 _UNNAMED_COLUMN = "column 1"
 """What a training calls the row numbers that R and pandas write without a name."""
 
+BOOLEANS: Mapping[str, int] = {"true": 1, "false": 0}
+"""The words that count as numbers, in lower case."""
+
 BYTES = "BYTES"
 DATA_TYPES: Mapping[str, np.dtype[Any]] = {
     "BOOL": np.dtype(np.bool_),
@@ -87,7 +91,15 @@ class RequestRefused(Exception):
 
 
 class InvalidRequest(ValueError):
-    """The request is wrong. The text says which part, and what is wanted."""
+    """The request is wrong. The text says which part, and what is wanted.
+
+    for_people: what the form of `hanse serve` shows (default: the text). It is empty if Hanse has no words
+        for someone who does not program.
+    """
+
+    def __init__(self, message: str, for_people: str | None = None) -> None:
+        super().__init__(message)
+        self.for_people = message if for_people is None else for_people
 
 
 class WrongForm(InvalidRequest):
@@ -96,8 +108,8 @@ class WrongForm(InvalidRequest):
     example: a request as JSON.
     """
 
-    def __init__(self, reason: str, example: str = EXAMPLE) -> None:
-        super().__init__(f"{reason}; a request looks like {example}")
+    def __init__(self, reason: str, example: str = EXAMPLE, for_people: str | None = None) -> None:
+        super().__init__(f"{reason}; a request looks like {example}", for_people or reason)
         self.reason = reason
 
 
@@ -177,6 +189,8 @@ def read(
     """
     if json_length is not None and not 0 <= json_length <= len(body):
         raise InvalidRequest(f"{JSON_LENGTH} is {json_length}, and the body has {len(body)} bytes")
+    if json_length == 0:
+        return _read_raw(body, inputs, table)
     end = len(body) if json_length is None else json_length
     skipped = frozenset[str]() if table is None else table.skipped
     if inputs and _LIST.match(body):
@@ -209,6 +223,20 @@ def read(
         request = read_cells(respell(tensors, list_spellings(inputs), skipped), inputs, optional, table)
     outputs = _wanted(content, is_binary)
     return dataclasses.replace(request, identifier=identifier, outputs=outputs, is_binary=is_binary)
+
+
+def _read_raw(body: bytes, inputs: Sequence[Tensor], table: TableCells | None) -> Request:
+    """Return Triton's raw binary request. Of several open dimensions, the first is a batch of one."""
+    if len(inputs) != 1 or table is not None:
+        raise WrongForm(f"{JSON_LENGTH} may be 0 only for a model with one input that is not a table")
+    (want,) = inputs
+    shape = (1, *want.shape[1:]) if want.shape[:1] == (-1,) and -1 in want.shape[1:] else want.shape
+    is_text = want.data_type == BYTES
+    values = _objects_array([body]) if is_text else _from_bytes(want.name, want.data_type, body)
+    try:
+        return Request({want.name: values.reshape(shape)}, is_binary=True)
+    except ValueError:
+        raise InvalidRequest(f"{values.size} values do not fit input {want.name}, {list(shape)}") from None
 
 
 def _check_rows(lengths: Iterable[int], inputs: Sequence[Tensor]) -> None:
@@ -315,7 +343,7 @@ def _from_plain(content: Mapping[str, Any], inputs: Sequence[Tensor], optional: 
         }
         return fit(tensors, inputs, optional)
     except InvalidRequest as error:
-        raise WrongForm(str(error)) from error
+        raise WrongForm(str(error), for_people=error.for_people) from error
 
 
 def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
@@ -339,7 +367,13 @@ def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
 
 
 def _read_typed(want: Tensor, text: str) -> float:
-    """Return the number that a person has typed, such as 6,5. Raises: InvalidRequest."""
+    """Return the number that a person has typed, such as 6,5 or NA. Raises: InvalidRequest."""
+    if (word := text.strip().lower()) in BOOLEANS:
+        return BOOLEANS[word]
+    if word and word in notation.GAPS:
+        if DATA_TYPES[want.data_type].kind != "f":
+            raise InvalidRequest(f"input {want.name} is missing, but the model needs it; enter a value")
+        return math.nan
     number = notation.number(text.strip())
     if "," in text and notation.has_two_meanings(text.strip()):
         raise InvalidRequest(f"input {want.name}: {text[:40]!r} has two meanings; write it without the comma")
@@ -428,18 +462,19 @@ def _from_json(name: str, data_type: str, data: Any) -> Values:
     flat = _flat(data)
     if data_type == BYTES:
         if not all(isinstance(item, str) for item in flat):
-            raise InvalidRequest(wrong)
+            raise InvalidRequest(wrong, f"input {name} needs each value in quotes")
         return _objects_array([item.encode("utf-8", "surrogatepass") for item in flat])
     if dtype.kind != "f":
         lowest, highest = (0, 1) if dtype.kind == "b" else (np.iinfo(dtype).min, np.iinfo(dtype).max)
         if not all(isinstance(item, int) and lowest <= item <= highest for item in flat):
-            raise InvalidRequest(wrong)
+            limits = f"from {lowest:,} to {highest:,}" if highest < 10**6 else "such as 12"
+            raise InvalidRequest(wrong, f"input {name} needs a whole number {limits}")
         return np.array(flat, dtype)
     try:
         with np.errstate(over="ignore"):
             return np.array(flat, np.float64).astype(dtype)  # null becomes NaN
     except (TypeError, ValueError, OverflowError) as error:
-        raise InvalidRequest(f"{wrong}: {error}") from error
+        raise InvalidRequest(f"{wrong}: {error}", f"input {name} needs numbers such as 1234.5") from error
 
 
 def _flat(data: list[Any], depth: int = 1) -> list[Any]:
@@ -515,7 +550,11 @@ def _fitted(want: Tensor, values: Values) -> Values:
     if len(want.shape) != values.ndim or any(
         size not in (-1, actual) for size, actual in zip(want.shape, values.shape, strict=True)
     ):
-        raise InvalidRequest(f"input {want.name} has the shape {list(values.shape)}, want {list(want.shape)}")
+        sizes = [" × ".join(map(str, shape)).replace("-1", "any") for shape in (values.shape, want.shape)]
+        raise InvalidRequest(
+            f"input {want.name} has the shape {list(values.shape)}, want {list(want.shape)}",
+            f"input {want.name} has {sizes[0]} values, but the model needs {sizes[1]}",
+        )
     dtype = DATA_TYPES[want.data_type]
     if values.dtype == dtype:
         return values

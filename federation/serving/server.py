@@ -14,7 +14,6 @@ that predictors need not support concurrent calls and probes are answered meanwh
 from __future__ import annotations
 
 import asyncio
-import concurrent.futures
 import contextlib
 import dataclasses
 import functools
@@ -29,8 +28,8 @@ import tempfile
 import time
 import traceback
 import urllib.parse
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
-from typing import TypeVar
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
+from typing import Any, TypeVar
 
 from aiohttp import hdrs, web
 
@@ -40,6 +39,7 @@ from federation.serving import (
     file_requests,
     form,
     input_drift,
+    prediction_thread,
     predictors,
     protocol,
     request_limits,
@@ -72,12 +72,13 @@ _log = logs.get_logger(__name__)
 
 @dataclasses.dataclass(frozen=True)
 class LoadedModel:
-    """A model in service. sha256: of its arrays, in hexadecimal."""
+    """A model in service. sha256: of its arrays, in hexadecimal. card: as it is stored."""
 
     name: str
     version: str
     sha256: str
     predictor: predictors.Predictor
+    card: Mapping[str, Any] = dataclasses.field(default_factory=dict)
 
     @property
     def path(self) -> str:
@@ -108,6 +109,7 @@ def load(
         version or str(card.get("round", 1)),
         str(card["sha256"]),
         predictors.load(app, stored, predictor, state),
+        card,
     )
 
 
@@ -146,7 +148,7 @@ class ModelServer:
         self._limits = limits or request_limits.choose(model.predictor)
         self._metrics = request_metrics.RequestMetrics(model.name, model.version, model.sha256)
         self._drift = input_drift.InputDrift(model.predictor.usual)
-        self._thread = concurrent.futures.ThreadPoolExecutor(1, thread_name_prefix="predictions")
+        self._thread = prediction_thread.PredictionThread()
         self._in_progress = 0
         self._metrics.in_progress.set_function(lambda: self._in_progress)
         self._bytes_in_progress = 0
@@ -173,7 +175,7 @@ class ModelServer:
                 ]
             )
         if has_form:
-            served.add_routes(form.routes(model.name, model.version, model.predictor))
+            served.add_routes(form.routes(model.name, model.version, model.predictor, self._limits))
         self._runner = web.AppRunner(
             served,
             access_log=None,
@@ -212,17 +214,28 @@ class ModelServer:
         """
         self._is_stopping = True
 
+    @property
+    def is_predicting(self) -> bool:
+        """If this still holds after `stop`, Python would wait for the predictor instead of exiting."""
+        return self._thread.is_busy
+
+    def abandon_predictions(self) -> None:
+        """Refuse the requests that wait for the predictor, so that `stop` does not wait for it either."""
+        self._thread.abandon()
+
     async def stop(self, wait_seconds: float = stopping.LONGEST_PREDICTION_SECONDS) -> None:
-        """Stop listening, and wait for requests in progress."""
+        """Stop listening, and wait for requests in progress, unless the predictor hangs."""
         self._is_stopping = True
         for site in self._runner.sites:
             await site.stop()
         # aiohttp's own shutdown would no longer read the bodies that are still arriving.
-        await tasks.at_most(wait_seconds, self._is_idle.wait())
+        if not self._thread.is_hung:
+            await tasks.at_most(wait_seconds, self._is_idle.wait())
+        self._thread.abandon()
         await self._runner.cleanup()
         self._resources.close()
         await self._chain.close()
-        self._thread.shutdown(wait=False, cancel_futures=True)
+        self._thread.close()
 
     # ---- about the server and the model ------------------------------------------------------------------
 
@@ -231,15 +244,18 @@ class ModelServer:
         return web.json_response(about)
 
     async def _live(self, _: web.Request) -> web.Response:
+        self._thread.check()
         return web.json_response({"live": True})
 
     async def _ready(self, _: web.Request) -> web.Response:
+        self._thread.check()
         if missing := await self._chain.missing():
             raise RequestRefused(503, f"the step {missing} does not answer yet")
         return web.json_response({"ready": True})
 
     async def _model_ready(self, request: web.Request) -> web.Response:
         self._check_name(request)
+        self._thread.check()
         return web.json_response({"name": self._model.name, "ready": True})
 
     async def _metadata(self, request: web.Request) -> web.Response:
@@ -284,8 +300,10 @@ class ModelServer:
         status = 500
         try:
             self._check_name(request)
-            with self._admitted(request):
-                response = await (self._infer_file if self._uploads else self._infer_tensors)(request)
+            self._thread.check()
+            with self._admitted(request) as reserve:
+                infer = self._infer_file if self._uploads else self._infer_tensors
+                response = await infer(request, reserve)
             status = 200
         except RequestRefused as error:
             status = error.status
@@ -294,17 +312,18 @@ class ModelServer:
             self._metrics.answered(status, time.perf_counter() - began)
         return response
 
-    async def _infer_tensors(self, request: web.Request) -> web.StreamResponse:
+    async def _infer_tensors(
+        self, request: web.Request, reserve: Callable[[int], None]
+    ) -> web.StreamResponse:
         chunks: list[bytes] = []
-        await transfers.receive(request, chunks.append, self._limits)
+        await transfers.receive(request, chunks.append, reserve, self._limits)
         request_body = protocol.Body(b"".join(chunks), _json_length(request))
         chunks.clear()
         return _to_response(await self._through_all_steps(request_body))
 
-    async def _infer_file(self, request: web.Request) -> web.StreamResponse:
+    async def _infer_file(self, request: web.Request, reserve: Callable[[int], None]) -> web.StreamResponse:
         """Store the body in a directory that lasts until the answer is sent."""
         model, json_length = self._model, _json_length(request)
-        is_protocol = json_length is not None or request.content_type == "application/json"
 
         def answer(upload: file_requests.Upload) -> protocol.Body | file_requests.Download:
             if request.transport is None:  # a prediction may take minutes
@@ -316,7 +335,7 @@ class ModelServer:
                 place = stack.enter_context(tempfile.TemporaryDirectory(dir=self._uploads))
                 body = pathlib.Path(place, "body")
                 with body.open("wb") as file:  # noqa: ASYNC230  (a thread would cost more than the write)
-                    await transfers.receive(request, file.write, self._limits)
+                    await transfers.receive(request, file.write, reserve, self._limits)
             except OSError as error:
                 status = 507 if durable.is_full(error) else 500
                 raise RequestRefused(status, f"the server cannot store the file: {error.strerror}") from error
@@ -324,8 +343,8 @@ class ModelServer:
                 body,
                 dict(request.query),
                 json_length,
-                is_raw=model.predictor.file_input is not None and not is_protocol,
-                wants_json=request.headers.get(hdrs.ACCEPT, "").startswith("application/json"),
+                request.headers.get(hdrs.CONTENT_TYPE, ""),
+                request.headers.get(hdrs.ACCEPT, ""),
             )
             answered = await self._run_in_turn(functools.partial(answer, upload))
             if isinstance(answered, protocol.Body):
@@ -343,27 +362,36 @@ class ModelServer:
             raise RequestRefused(400, str(error)) from error
 
     @contextlib.contextmanager
-    def _admitted(self, request: web.Request) -> Iterator[None]:
-        """Count a request while it is in progress. Raises: RequestRefused if there is too much to do."""
-        limits = self._limits
-        length = request.content_length
-        if length is not None and length > limits.body_bytes:
-            raise transfers.refuse_size(limits)
-        # A compressed body may become as large as the limit.
-        size = limits.body_bytes if length is None or "Content-Encoding" in request.headers else length
-        if (
-            self._in_progress >= limits.in_progress
-            or self._bytes_in_progress + size > limits.bytes_in_progress
-        ):
-            raise RequestRefused(503, "the server has too many requests in progress; try again")
+    def _admitted(self, request: web.Request) -> Iterator[Callable[[int], None]]:
+        """Count a request while it is in progress. Raises: RequestRefused if there is too much to do.
+
+        Yields:
+            A function that takes the size of the body so far, and may raise too. A streamed or compressed
+            body does not declare its size.
+        """
+        limits, reserved_bytes = self._limits, 0
+        too_busy = RequestRefused(503, "the server has too many requests in progress; try again")
+
+        def reserve(size_bytes: int) -> None:
+            nonlocal reserved_bytes
+            if size_bytes > limits.body_bytes:
+                raise transfers.refuse_size(limits)
+            further_bytes = max(size_bytes - reserved_bytes, 0)
+            if self._bytes_in_progress + further_bytes > limits.bytes_in_progress:
+                raise too_busy
+            self._bytes_in_progress += further_bytes
+            reserved_bytes += further_bytes
+
         self._in_progress += 1
-        self._bytes_in_progress += size
         self._is_idle.clear()
         try:
-            yield
+            reserve(request.content_length or 0)
+            if self._in_progress > limits.in_progress:
+                raise too_busy
+            yield reserve
         finally:
             self._in_progress -= 1
-            self._bytes_in_progress -= size
+            self._bytes_in_progress -= reserved_bytes
             if not self._in_progress:
                 self._is_idle.set()
 
@@ -383,7 +411,7 @@ class ModelServer:
                     500, f"the model's predictor failed with {type(error).__name__}; see the log"
                 ) from error
 
-        return await asyncio.get_running_loop().run_in_executor(self._thread, run)
+        return await self._thread.run(run)
 
     def _answer(self, body: protocol.Body) -> protocol.Body:
         """Parse a request, predict, and return the answer's body."""
@@ -411,7 +439,7 @@ class ModelServer:
                 _check_certificate(request, self._tls)
             answer = await handler(request)
         except RequestRefused as error:
-            answer = web.json_response({"error": str(error)}, status=error.status)
+            answer = web.json_response({"error": self._describe(request, error)}, status=error.status)
             if error.status == 503:
                 answer.headers["Retry-After"] = "1"
             if error.closes or (hdrs.EXPECT in request.headers and not request.content.at_eof()):
@@ -425,6 +453,15 @@ class ModelServer:
         if self._is_stopping or self._answers % REQUESTS_PER_CONNECTION == 0:
             answer.force_close()
         return answer
+
+    def _describe(self, request: web.Request, error: RequestRefused) -> str:
+        """Return an error's text. What the form does not show to people goes to the server's terminal."""
+        cause = error.__cause__
+        if request.headers.get(hdrs.ACCEPT) != file_requests.FORM or error.status != 400:
+            return str(error)
+        if isinstance(cause, protocol.InvalidRequest) and not cause.for_people:
+            self._on_failure(cause)
+        return cause.for_people if isinstance(cause, protocol.InvalidRequest) else ""
 
 
 def _check_host(request: web.Request, local_hosts: frozenset[str]) -> None:

@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Iterator
+from pathlib import Path
 
 from aiohttp import hdrs, http, web
 
 from federation.serving import file_requests, request_limits
 from federation.serving.protocol import RequestRefused
-
-WARNING_HEADER = "Hanse-Warning"
 
 _CHUNK_BYTES = 2**20
 
@@ -22,9 +20,15 @@ async def defer_continue(_: web.Request) -> None:
 
 
 async def receive(
-    request: web.Request, write: Callable[[bytes], object], limits: request_limits.Limits
+    request: web.Request,
+    write: Callable[[bytes], object],
+    reserve: Callable[[int], None],
+    limits: request_limits.Limits,
 ) -> None:
-    """Pass each chunk of a body to `write`. Raises: RequestRefused, and what `write` raises."""
+    """Pass each chunk of a body to `write`, after `reserve` has accepted the decompressed size so far.
+
+    Raises: RequestRefused, and what these functions raise.
+    """
     size_bytes = 0
     try:
         if request.headers.get(hdrs.EXPECT, "").lower() == "100-continue" and request.version >= (1, 1):
@@ -33,8 +37,8 @@ async def receive(
         while not request.content.at_eof():
             async with asyncio.timeout(limits.stall_seconds):
                 chunk = await request.content.readany()
-            if (size_bytes := size_bytes + len(chunk)) > limits.body_bytes:
-                raise refuse_size(limits)
+            size_bytes += len(chunk)
+            reserve(size_bytes)
             write(chunk)
     except TimeoutError:
         raise RequestRefused(408, f"the body has stalled for {limits.stall_seconds:g} s") from None
@@ -55,21 +59,30 @@ def refuse_size(limits: request_limits.Limits) -> RequestRefused:
 async def send(
     request: web.Request, download: file_requests.Download, limits: request_limits.Limits, *, closes: bool
 ) -> web.StreamResponse:
-    """Answer with a file, which may be removed afterwards. A client that stalls loses its connection."""
-    response = web.StreamResponse(headers={hdrs.CONTENT_TYPE: "application/octet-stream"})
-    response.content_length = download.path.stat().st_size
-    response.headers[hdrs.CONTENT_DISPOSITION] = f"attachment; filename={json.dumps(download.name)}"
-    if download.warning:
-        response.headers[WARNING_HEADER] = json.dumps(download.warning)
+    """Answer with files, which may be removed afterwards. A client that stalls loses its connection."""
+    response = web.StreamResponse(headers={hdrs.CONTENT_TYPE: "application/octet-stream", **download.headers})
+    response.content_length = sum(
+        len(part) if isinstance(part, bytes) else part.stat().st_size for part in download.parts
+    )
     if closes:
         response.force_close()
     try:
-        with contextlib.suppress(ConnectionError), download.path.open("rb") as file:
+        with contextlib.suppress(ConnectionError):
             await response.prepare(request)
-            while chunk := file.read(_CHUNK_BYTES):
+            for chunk in _read_chunks(download.parts):
                 async with asyncio.timeout(limits.stall_seconds):
                     await response.write(chunk)
     except TimeoutError:
         if request.transport is not None:
             request.transport.abort()
     return response
+
+
+def _read_chunks(parts: Iterable[bytes | Path]) -> Iterator[bytes]:
+    for part in parts:
+        if isinstance(part, bytes):
+            yield part
+            continue
+        with part.open("rb") as file:
+            while chunk := file.read(_CHUNK_BYTES):
+                yield chunk

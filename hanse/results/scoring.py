@@ -5,7 +5,7 @@ from __future__ import annotations
 import dataclasses
 import math
 from collections.abc import Iterator, Mapping
-from typing import Any, Final, cast
+from typing import Any, cast
 
 import numpy as np
 
@@ -13,8 +13,6 @@ from federation.analytics.reader import batches, cells, notation, streams, whole
 from federation.api import sentences
 from federation.serving import predictors, protocol
 from hanse.common.session.errors import Refused
-
-_BOOLEANS: Final = {"true": 1.0, "false": 0.0}
 
 
 @dataclasses.dataclass
@@ -106,8 +104,8 @@ def _to_numbers(
     causes = {}
 
     def read(text: str) -> cells.Value:
-        if text.lower() in _BOOLEANS:
-            return _BOOLEANS[text.lower()]
+        if text.lower() in protocol.BOOLEANS:
+            return float(protocol.BOOLEANS[text.lower()])
         causes[text] = f'{tensor.name} "{text[:40]}" is not a number'
         try:
             if notation.has_two_meanings(text):

@@ -24,8 +24,7 @@ Rows = npt.NDArray[Any]
 Value = float | str | None
 
 NO_TEXT: Final = -1
-GAPS: Final = notation.NOT_MEASURED - {"none"}
-"""In lower case. "none" is more often a category than a gap."""
+GAPS: Final = notation.GAPS
 
 _TEXTS: Final = frozenset({str, bytes, type(None)})
 """No value of these types equals a number."""

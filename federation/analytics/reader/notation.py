@@ -15,6 +15,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 NOT_MEASURED: Final = frozenset({"", "?", "-", "--", ".", "na", "n/a", "#n/a", "nan", "nil", "null", "none"})
+GAPS: Final = NOT_MEASURED - {"none"}
+"""In lower case. "none" is more often a category than a gap."""
 
 LONG_CODE: Final = 2.0**53
 

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import asyncio
 import errno
-import signal
 import traceback
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
 from federation.api.text import untrusted_text
+from federation.system import parent_death, stop_deadline
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models
 from hanse.common.api_server import kube_api
@@ -24,6 +24,8 @@ if TYPE_CHECKING:
 DEFAULT_PORT = 8080
 STOP_SECONDS = 60.0
 """How long requests may go on after Ctrl-C."""
+KILL_SECONDS = STOP_SECONDS + 25
+"""When a server that could not stop is killed."""
 
 
 def serve(
@@ -80,7 +82,9 @@ def serve(
         _show_inference_service(session, run, in_namespace, hub_namespace, form)
         return
     with local_models.loaded(session, run, in_namespace, hub_namespace, app, edge) as model:
-        asyncio.run(_until_interrupted(model, address, port, form))
+        serving = asyncio.run(_until_interrupted(model, address, port, form))
+    if serving.is_predicting:
+        parent_death.leave(0)
 
 
 def _show_inference_service(
@@ -101,14 +105,20 @@ def _show_inference_service(
 
 async def _until_interrupted(
     model: server.LoadedModel, host: str, port: int | None, form: output.Output
-) -> None:
-    """Serve a model, and say where, until Ctrl-C or SIGTERM."""
+) -> server.ModelServer:
+    """Serve a model, and say where, until Ctrl-C or SIGTERM. Return the stopped server."""
     from federation.serving import server
 
     asked_to_stop = asyncio.Event()
-    for number in (signal.SIGINT, signal.SIGTERM):
-        asyncio.get_running_loop().add_signal_handler(number, asked_to_stop.set)
     serving = server.ModelServer(model, has_form=True, on_failure=_show_failure)
+
+    def on_signal() -> None:
+        if asked_to_stop.is_set():
+            serving.abandon_predictions()
+        asked_to_stop.set()
+
+    for number in stop_deadline.SIGNALS:
+        asyncio.get_running_loop().add_signal_handler(number, on_signal)
     try:
         url = f"http://{await _listen(serving, host, port)}"
     except OSError as error:
@@ -122,9 +132,13 @@ async def _until_interrupted(
         text += f"\nmodel     {description}"
     text += f"\nquery it  {request}\nor open   {url}/ for a form"
     document = {"url": url, "model": model.name, "version": model.version, "sha256": model.sha256}
-    output.result(form, text, {**document, "request": request})
-    await asked_to_stop.wait()
-    await serving.stop(STOP_SECONDS)
+    with stop_deadline.enforced(KILL_SECONDS):
+        output.result(form, text, {**document, "request": request})
+        await asked_to_stop.wait()
+        if serving.is_predicting:
+            output.note(f"waiting up to {STOP_SECONDS:g} s for an answer; press Ctrl-C again to stop now")
+        await serving.stop(STOP_SECONDS)
+    return serving
 
 
 def _show_failure(error: Exception) -> None:

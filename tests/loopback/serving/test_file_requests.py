@@ -3,6 +3,7 @@
 import asyncio
 import base64
 import contextlib
+import gzip
 import json
 import os
 import random
@@ -16,7 +17,7 @@ from pathlib import Path
 import aiohttp
 import pytest
 
-from federation.serving import predictors, protocol, request_limits, server, steps
+from federation.serving import predictors, protocol, request_limits, server, steps, stopping
 from tests.fakes import file_app
 
 SCAN = bytes(range(256)) * 4_000
@@ -151,7 +152,9 @@ async def test_waiting_uploads_are_bounded_and_a_stalled_one_is_removed(temporar
         await asyncio.Event().wait()
 
     async with serving(body_bytes=10, bytes_in_progress=10) as session:
-        waiting = asyncio.ensure_future(session.post("infer", data=stalls()))
+        waiting = asyncio.ensure_future(
+            session.post("infer", data=stalls(), headers={"Content-Length": "10"})
+        )
         while not list(temporary.glob("*/content/*")):  # noqa: ASYNC110, ASYNC240
             await asyncio.sleep(0.01)
         assert (await session.post("infer", data=b"a")).status == 503
@@ -190,6 +193,113 @@ async def test_a_stopping_server_finishes_an_upload_and_its_prediction(temporary
         may_end.set()
         assert await (await asking).read() == b"cba"
         await stopping
+
+
+async def curl(place: Path, url: str, *words: str) -> bytes:
+    command = ("curl", "-s", "--noproxy", "*", f"{url}/v2/models/m/infer", *words)
+    process = await asyncio.create_subprocess_exec(*command, cwd=place, stdout=asyncio.subprocess.PIPE)
+    return (await process.communicate())[0]
+
+
+@pytest.mark.promise("A predictor gets the file, and never its envelope")
+async def test_a_form_and_untyped_json_are_unpacked(tmp_path: Path) -> None:
+    scan = b"\r\n--\r\n\r\n" + SCAN + b"\r\n"
+    (tmp_path / "Ada Müller.NII").write_bytes(scan)
+    (tmp_path / "a.dcm").write_bytes(scan)
+    entry = element(b"")[0] | {"data": [base64.b64encode(scan).decode()]}
+    (tmp_path / "request").write_text(json.dumps({"id": "7", "inputs": [entry]}, indent=1))
+    (tmp_path / "large").write_text(json.dumps({"inputs": [entry | {"data": ["A" * 2**24]}]}))
+    async with server.serving(load()) as url:
+        assert await curl(tmp_path, url, "-F", "file=@Ada Müller.NII") == scan[::-1]
+        form = ("-F", "factor=2", "-F", "scan=@Ada Müller.NII", "-H", "Accept: application/json")
+        _, volume, kind = json.loads(await curl(tmp_path, url, *form))["outputs"]
+        assert (volume["data"], kind["data"]) == ([2 * len(scan)], [".nii"])
+        for headers in ((), ("-H", "Content-Type:")):  # Triton's client sends none
+            answer = json.loads(await curl(tmp_path, url, "-d", "@request", *headers))
+            assert base64.b64decode(answer["outputs"][0]["data"][0]) == scan[::-1]
+        for words, cause in (
+            (("-F", "scan=@a.dcm"), "only files that end in"),
+            (("-F", "factor=2"), "the form has 0 files"),
+            (("-F", "a=@a.dcm", "-F", "b=@a.dcm"), "the form has 2 files"),
+            (("-d", "--x", "-H", "Content-Type: multipart/form-data; boundary=x"), "not a complete form"),
+            (("-d", "@large"), "send the file as binary data"),
+        ):
+            assert cause in json.loads(await curl(tmp_path, url, *words))["error"]
+
+
+async def test_a_predictor_of_json_files_gets_an_untyped_body_as_it_is() -> None:
+    body = b'{"inputs": [{"name": "scan"}]}'
+    async with serving(load(inputs={"scan": ("FILE", [".json"])})) as session:
+        assert await (await session.post("infer", data=body)).read() == body[::-1]
+
+
+async def test_tritons_raw_request_gets_binary_outputs() -> None:
+    raw = {protocol.JSON_LENGTH: "0"}
+    async with serving() as session:
+        answer = await session.post("infer", data=b"abc", headers=raw)
+        body, length = await answer.read(), int(answer.headers[protocol.JSON_LENGTH])
+        assert [
+            entry["parameters"]["binary_data_size"] for entry in json.loads(body[:length])["outputs"]
+        ] == [7, 8, 11]
+        assert body[length:] == b"\3\0\0\0cba" + struct.pack("<d", 3) + b"\7\0\0\0.nii.gz"
+    rows = load(lambda inputs: {"sums": inputs["x"].sum(axis=1)}, inputs={"x": ("FP32", [-1, 2])})
+    async with serving(rows) as session:
+        answer = await session.post("infer", data=struct.pack("<4f", 1, 2, 3, 4), headers=raw)
+        assert (await answer.read())[int(answer.headers[protocol.JSON_LENGTH]) :] == struct.pack("<2f", 3, 7)
+        assert (await session.post("infer", data=bytes(12), headers=raw)).status == 400
+
+
+async def test_streamed_uploads_count_with_their_decompressed_bytes(temporary: Path) -> None:
+    may_end = asyncio.Event()
+
+    async def slowly() -> AsyncIterator[bytes]:
+        yield bytes(104)
+        await may_end.wait()
+
+    async with serving(body_bytes=1000, bytes_in_progress=1000) as session:
+        waiting = [asyncio.ensure_future(session.post("infer", data=slowly())) for _ in range(6)]
+
+        async def send_compressed(size_bytes: int) -> int:
+            body, headers = gzip.compress(bytes(size_bytes)), {"Content-Encoding": "gzip"}
+            async with session.post("infer", data=body, headers=headers) as answer:
+                return answer.status
+
+        while len(list(temporary.glob("*/content/*"))) < 6:  # noqa: ASYNC110, ASYNC240
+            await asyncio.sleep(0.01)
+        assert await send_compressed(1000 - 6 * 104) == 200
+        assert await send_compressed(1001 - 6 * 104) == 503
+        may_end.set()
+        assert [await (await answer).read() for answer in waiting] == [bytes(104)] * 6
+
+
+@pytest.mark.promise("A server whose predictor hangs fails its probes, and stops when it is told to")
+async def test_a_predictor_that_hangs_fails_the_probes(monkeypatch: pytest.MonkeyPatch) -> None:
+    has_begun, may_end = threading.Event(), threading.Event()
+
+    def hang(inputs):
+        has_begun.set()
+        may_end.wait()
+        return inputs
+
+    running = server.ModelServer(load(hang, inputs={"age": "FP64"}))
+    async with aiohttp.ClientSession(f"http://{await running.start('127.0.0.1', 0)}/v2/") as session:
+
+        async def probe() -> list[int]:
+            return [
+                (await session.get(path)).status for path in ("health/live", "health/ready", "models/m/ready")
+            ]
+
+        try:
+            asking = asyncio.ensure_future(session.post("models/m/infer", json={"age": 1}))
+            await asyncio.to_thread(has_begun.wait)
+            assert await probe() == [200] * 3
+            monkeypatch.setattr(stopping, "LONGEST_PREDICTION_SECONDS", 0)
+            assert await probe() == [503] * 3
+            assert (await session.post("models/m/infer", json={"age": 1})).status == 503
+            await running.stop()
+            assert (await asking).status == 503 and running.is_predicting
+        finally:
+            may_end.set()
 
 
 def test_a_long_signal_is_no_table_with_too_many_rows() -> None:

@@ -191,7 +191,7 @@ async def test_more_work_than_the_limits_allow_is_refused() -> None:
     [
         (server.Limits(body_bytes=500, bytes_in_progress=900), 300, {}, False),
         (server.Limits(body_bytes=500, bytes_in_progress=900), 301, {}, True),
-        (server.Limits(body_bytes=500, bytes_in_progress=900), 100, {"Content-Encoding": "identity"}, True),
+        (server.Limits(body_bytes=500, bytes_in_progress=900), 100, {"Content-Encoding": "identity"}, False),
         (server.Limits(body_bytes=300, in_progress=3), 300, {}, False),
         (server.Limits(body_bytes=300, in_progress=2), 100, {}, True),
     ],
