@@ -11,11 +11,18 @@ import fcntl
 import os
 import pathlib
 import shutil
+import subprocess
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Final
 
 _LOCK: Final = "lock"
+
+_GUARD: Final = """
+while IFS= read -r line; do words=$line; done
+rm -rf -- "$1"
+[ -z "$words" ] || printf '%s\\n' "$words" >&2
+"""
 
 
 @contextlib.contextmanager
@@ -37,6 +44,29 @@ def directory(kind: str) -> Iterator[pathlib.Path]:
         content = pathlib.Path(place, "content")
         content.mkdir()
         yield content
+
+
+@contextlib.contextmanager
+def guard(place: pathlib.Path) -> Iterator[Callable[[str], None]]:
+    """Have a shell remove a directory as soon as this process crashes or is killed. Raises: OSError.
+
+    Yields:
+        A function that sets the line which the shell then prints.
+    """
+    command = ["/bin/sh", "-c", _GUARD, "hanse-guard", str(place)]
+    with subprocess.Popen(
+        command, bufsize=0, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, start_new_session=True
+    ) as shell:
+
+        def set_last_words(line: str) -> None:
+            assert shell.stdin is not None
+            with contextlib.suppress(BrokenPipeError):
+                shell.stdin.write(f"{line}\n".encode(errors="replace"))
+
+        try:
+            yield set_last_words
+        finally:
+            shell.kill()  # a fork of this process may keep the pipe open
 
 
 def _remove_abandoned(parent: pathlib.Path, prefix: str) -> None:

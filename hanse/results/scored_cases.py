@@ -1,7 +1,8 @@
 """Asks a predictor for each file in a folder, and writes the results into another folder.
 
 The files that it returns keep the names and subfolders of their cases. `predictions.csv` has a row for each
-case, with its other outputs, a `warning` and an `error`.
+case, with its other outputs, a `warning` and an `error`. A run that has not ended leaves a `case_journal`,
+from which the next one continues.
 """
 
 from __future__ import annotations
@@ -13,7 +14,7 @@ import json
 import os
 import shutil
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -27,18 +28,26 @@ from hanse.common import row_copies
 from hanse.common.display import view
 from hanse.common.session.errors import Refused
 from hanse.common.session.reporter import Reporter
+from hanse.results import case_journal
+from hanse.results.case_journal import Entry, Row
 from hanse.results.scored_files import Counts
 
 TABLE: Final = "predictions.csv"
 
 _MOST_VALUES_IN_A_CELL: Final = 1000
 _REPORTED_ERRORS: Final = 5
+_CRASH: Final = "the predictor crashed or was killed while it worked on this file"
 
-Row = dict[str, object]
 
+def write(
+    predictor: predictors.Predictor, version: str, source: Path, to: Path, reporter: Reporter
+) -> Counts:
+    """Predict a file, or all files below a folder. Only results of an unfinished equal run are replaced.
 
-def write(predictor: predictors.Predictor, source: Path, to: Path, reporter: Reporter) -> Counts:
-    """Predict a file, or all files below a folder. No existing file is replaced. Raises: Refused, OSError."""
+    version: differs between models that may give different answers.
+
+    Raises: Refused, OSError.
+    """
     file_input = predictor.file_input
     assert file_input is not None
     further = [tensor.name for tensor in predictor.inputs if tensor != file_input]
@@ -49,27 +58,50 @@ def write(predictor: predictors.Predictor, source: Path, to: Path, reporter: Rep
             f"--to {to} is within {source}, where results would become cases; choose another folder"
         )
     cases = _list_cases(file_input, source, reporter)
-    _check_targets(predictor, cases, to)
+    if to.exists() and not to.is_dir():
+        raise Refused(f"--to {to} is a file, and this model's results need a folder; choose another name")
+    journal = case_journal.Journal(to, version, source)
+    _check_targets(predictor, cases, to, journal.entries)
     if not to.exists():
         to.mkdir(row_copies.DIRECTORY_MODE)
         (to / ".gitignore").write_text("*\n", encoding="utf-8")
+    with journal.opened():
+        rows = _predict_all(predictor, cases, to, journal, reporter)
+    return Counts(len(rows), *(sum(bool(row[column]) for row in rows) for column in ("warning", "error")))
 
-    counts, progress, rows = Counts(), view.at_intervals(reporter.progress), list[Row]()
-    try:
-        with scratch.directory("cases") as place:
-            for name, path in cases.items():
-                progress(f"{counts.rows:,} of {len(cases):,} files")
-                with tempfile.TemporaryDirectory(dir=place) as directory:
-                    rows.append(row := _predict(predictor, name, path, Path(directory), to))
-                if row["error"] and counts.errors < _REPORTED_ERRORS:
-                    reporter.note(untrusted_text.one_line(f"{name}: {row['error']}"))
-                counts.rows += 1
-                counts.warnings += bool(row["warning"])
-                counts.errors += bool(row["error"])
-    finally:  # an interrupted command keeps the results of its finished cases
-        if rows:
-            _write_table(rows, to / TABLE)
-    return counts
+
+def _predict_all(
+    predictor: predictors.Predictor,
+    cases: Mapping[Path, Path],
+    to: Path,
+    journal: case_journal.Journal,
+    reporter: Reporter,
+) -> list[Row]:
+    """Return the rows of the finished table, which gets each one as soon as it is made."""
+    rows = journal.list_finished(cases)
+    columns = _write_table(rows.values(), to / TABLE) if rows else []
+    if rows:
+        reporter.note(f"continuing after {len(rows):,} files that an earlier run has finished")
+    progress, errors = view.at_intervals(reporter.progress), 0
+    with scratch.directory("cases") as place, scratch.guard(place) as set_last_words:
+        for number, (case, path) in enumerate(cases.items()):
+            progress(f"{number:,} of {len(cases):,} files")
+            if (row := rows.get(name := case.as_posix())) is None:
+                set_last_words(
+                    untrusted_text.one_line(f"hanse: {name}: {_CRASH}; run the command again to skip it")
+                )
+                with journal.attempt(name, path, _CRASH), tempfile.TemporaryDirectory(dir=place) as directory:
+                    rows[name] = row = _predict(predictor, case, path, Path(directory), to, journal)
+                journal.record(name, row=row)
+                if row.keys() <= set(columns):
+                    with (to / TABLE).open("ab") as table:
+                        table.write(_format([[row.get(column, "") for column in columns]]))
+                else:
+                    columns = _write_table(rows.values(), to / TABLE)
+            errors += bool(row["error"])
+            if row["error"] and errors <= _REPORTED_ERRORS:
+                reporter.note(untrusted_text.one_line(f"{name}: {row['error']}"))
+    return list(rows.values())
 
 
 def _list_cases(file_input: protocol.Tensor, source: Path, reporter: Reporter) -> dict[Path, Path]:
@@ -103,9 +135,9 @@ def _locate_result(predictor: predictors.Predictor, case: Path, output: str, ext
     return folder / case.with_name(stem + extension)
 
 
-def _check_targets(predictor: predictors.Predictor, cases: Mapping[Path, Path], to: Path) -> None:
-    if to.exists() and not to.is_dir():
-        raise Refused(f"--to {to} is a file, and this model's results need a folder; choose another name")
+def _check_targets(
+    predictor: predictors.Predictor, cases: Mapping[Path, Path], to: Path, earlier: Mapping[str, Entry]
+) -> None:
     owners = {Path(TABLE): Path(TABLE)}
     for case in cases:
         for output in predictor.file_outputs.values():
@@ -113,11 +145,19 @@ def _check_targets(predictor: predictors.Predictor, cases: Mapping[Path, Path], 
                 result = _locate_result(predictor, case, output.name, extension)
                 if owners.setdefault(result, case) != case:
                     raise Refused(f"{owners[result]} and {case} would both give {result}; rename one of them")
-    if taken := next((result for result in owners if os.path.lexists(to / result)), None):
+    ours = {Path(result) for entry in earlier.values() for result in (TABLE, *entry.results)}
+    if taken := next((path for path in owners if path not in ours and os.path.lexists(to / path)), None):
         raise Refused(f"{to / taken} exists, and is not replaced; remove it, or choose another folder")
 
 
-def _predict(predictor: predictors.Predictor, case: Path, original: Path, directory: Path, to: Path) -> Row:
+def _predict(
+    predictor: predictors.Predictor,
+    case: Path,
+    original: Path,
+    directory: Path,
+    to: Path,
+    journal: case_journal.Journal,
+) -> Row:
     """Return a case's row. Raises: OSError if its results cannot be stored."""
     assert predictor.file_input is not None
     row: Row = {"file": case.as_posix()}
@@ -139,6 +179,7 @@ def _predict(predictor: predictors.Predictor, case: Path, original: Path, direct
             result = _locate_result(
                 predictor, case, output.name, file_cases.find_extension(output, path.name)
             )
+            journal.add_result(case.as_posix(), result)
             (to / result).parent.mkdir(parents=True, exist_ok=True)
             partial = results.enter_context(durable.replacing(to / result))
             partial.touch(row_copies.FILE_MODE)
@@ -161,13 +202,17 @@ def _to_cell(name: str, values: Any) -> object:
     return items[0] if len(items) == 1 else json.dumps(items, default=str)
 
 
-def _write_table(rows: list[Row], file: Path) -> None:
+def _write_table(rows: Collection[Row], file: Path) -> list[str]:
+    """Replace the table, and return its columns."""
     names = sorted(
         dict.fromkeys(name for row in rows for name in row), key=lambda name: name in ("warning", "error")
     )
-    text = io.StringIO()
-    writer = csv.writer(text, lineterminator="\n")
-    writer.writerow(map(untrusted_text.cell, names))
-    writer.writerows([untrusted_text.cell(row.get(name, "")) for name in names] for row in rows)
     with row_copies.replace_file(file) as stream:
-        stream.write(text.getvalue().encode(errors="backslashreplace"))
+        stream.write(_format([names, *([row.get(name, "") for name in names] for row in rows)]))
+    return names
+
+
+def _format(lines: Iterable[Iterable[object]]) -> bytes:
+    text = io.StringIO()
+    csv.writer(text, lineterminator="\n").writerows(map(untrusted_text.cell, cells) for cells in lines)
+    return text.getvalue().encode(errors="backslashreplace")

@@ -57,6 +57,7 @@ def predict(
 
     A predictor that takes a file is called for each file in FOLDER. The files that it returns go into the
     folder of --to, with a `predictions.csv` for its other outputs. No existing file there is replaced.
+    After a crash or Ctrl-C, the same command continues, and skips a file that has crashed the predictor.
 
     Only you can read a new file, an existing one keeps its mode, and the git repository around it ignores it.
 
@@ -66,7 +67,7 @@ def predict(
         # Segment each scan in a folder
         hanse predict organs scans --to masks
     """
-    from hanse.results import scored_cases, scored_files  # the help does not wait for numpy and Arrow
+    from hanse.results import case_journal, scored_cases, scored_files  # the help does not wait for Arrow
 
     if not file.is_file() and not file.is_dir():
         raise Refused(f"{file} is not a file; pass a CSV, Parquet or Excel file, or a folder of cases")
@@ -88,8 +89,9 @@ def predict(
         if model.predictor.file_input:
             if to is None:
                 raise Refused("this model takes files, so its results need a folder; add --to FOLDER")
+            version = case_journal.identify_model(model.card, app, edge)
             with _interrupted_by_signals():
-                counts = scored_cases.write(model.predictor, file, to, session.reporter)
+                counts = scored_cases.write(model.predictor, version, file, to, session.reporter)
         else:
             if model.predictor.file_outputs:
                 raise Refused(
