@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from coordinator.models.runs import Record
+from coordinator.models.training_view import Training
 from federation.api.statuses import cluster_reasons
 from federation.api.statuses.reasons import TrainingPhase
 from federation.models import round_history
@@ -42,6 +43,8 @@ CHUNK_BYTES: Final = 1 << 17
 TAIL_BYTES: Final = 1 << 17
 
 _FILES: Final = (live_status.FILE, outcomes.REPORT_FILE, outcomes.MODEL_FILE, run_notes.FILE)
+_STARTING: Final = (TrainingPhase.PENDING, TrainingPhase.SUSPENDED, TrainingPhase.PREPARING)
+"""A resumed simulation is suspended until its edges are back."""
 
 
 class Runs:
@@ -237,6 +240,8 @@ class _Run:
         self._full_training: trainings.Entry | None = None
         self._resolved = directory.resolve()
         self._fingerprint: object = None
+        self._final_status: _Stat | None = None
+        """The status with which the run has ended. It is outdated once the run resumes."""
         self._polls = 0
         self._read_bytes = 0
         self._file_number = 0
@@ -272,8 +277,15 @@ class _Run:
         if not (self.directory / round_history.FILE).exists():  # as in runs of older releases
             self._metrics = record.report.metrics
         self.is_over = not runs
+        if self.is_over:
+            self._final_status = files[0]
+        elif files[0] is not None and files[0] == self._final_status:
+            record = dataclasses.replace(
+                record, training=Training({**record.training.resource, "status": {}})
+            )
         record = dataclasses.replace(record.with_one_round(), has_exited=not runs)
-        self.training, self._full_training = self._describe(record, has_model=files[2] is not None), None
+        has_model = files[2] is not None and self.is_over  # a resumed run still has that of its earlier part
+        self.training, self._full_training = self._describe(record, has_model=has_model), None
         # The list has the rows of all runs. What cannot be sent has to fail here.
         json.dumps([self.training.row, record.totals], allow_nan=False)
         self.fault = ""
@@ -281,6 +293,8 @@ class _Run:
 
     def _describe(self, record: Record, *, has_model: bool) -> trainings.Entry:
         is_completed = record.state == TrainingPhase.COMPLETED
+        is_starting = not record.has_exited and record.state in _STARTING and not record.training.started_at
+        history = _stat(self.directory / round_history.FILE)
         return trainings.Entry(
             self.key,
             record,
@@ -288,6 +302,7 @@ class _Run:
             place=_short(self._resolved),
             model=earlier_runs.shown(self._resolved / outcomes.MODEL_FILE) if has_model else "",
             failed_earlier=_find_failed_clusters(self.directory) if is_completed else (),
+            is_resuming=is_starting and history is not None and history.size > 0,
         )
 
     def describe_fully(self) -> trainings.Entry | None:

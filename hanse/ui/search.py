@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from hanse.common.session.errors import Refused
 from hanse.results import selection
-from hanse.ui import trainings
+from hanse.ui import sweeps, trainings
 
 _TERM: Final = re.compile(r'("[^"]*"|[^\s<>=!~"]+)?(?:\s*([<>=!~]+)\s*("[^"]*"|\S*))?')
 """A word, or a comparison that may have spaces around its sign. It only separates the terms."""
@@ -19,25 +19,44 @@ _TERM: Final = re.compile(r'("[^"]*"|[^\s<>=!~"]+)?(?:\s*([<>=!~]+)\s*("[^"]*"|\
 _HEADINGS: Final = {"Evaluate/": "", "Train/": "train.", "ServerEvaluate/": "hub.", "app.runConfig.": ""}
 """How the page abbreviates the names of metrics and settings. See `columnsOf` in static/columns.js."""
 
+_AND: Final = frozenset({"and", "&", "&&"})
+_OTHER_LOGIC: Final = frozenset({"or", "|", "||", "not"})
+
 _Test = Callable[[trainings.Entry], bool]
 
 
 def apply(text: str, entries: Sequence[trainings.Entry]) -> dict[str, Any]:
-    """Return the `keys` of the trainings that match all terms, the columns `named`, and any `problem`."""
+    """Return the `keys` of the trainings that match all terms, the columns `named`, and any `problem`.
+
+    The `sweeps` are ranked among these trainings, so that they show no result of a hidden one.
+    """
     tests: list[_Test] = []
     named = []
     try:
         for name, sign, operand in _TERM.findall(text):
+            if not sign and name.casefold() in _AND:
+                continue
+            if not sign and name.casefold() in _OTHER_LOGIC:
+                raise Refused(
+                    f'A filter cannot have "{name}", because all of its terms must hold. Write them as in '
+                    "accuracy>0.6 seed!=1, or put the word in quotes to search for it."
+                )
             name = name.strip('"')
             if not sign:
                 tests.append(functools.partial(_mentions, name.casefold()))
+                if entries and not any(map(tests[-1], entries)):
+                    raise Refused(
+                        f'No training has "{name}" in its name, phase, tags or note. To compare a column, '
+                        "write it as in accuracy>0.6 seed=1."
+                    )
             elif operand:  # otherwise it is still being typed
                 tests.append(_build_test(selection.parse_condition(name + sign + operand, ""), entries))
                 named.append(name.casefold())
-        keys = [entry.key for entry in entries if all(test(entry) for test in tests)]
+        matching = [entry for entry in entries if all(test(entry) for test in tests)]
     except Refused as error:
-        return {"keys": [], "named": [], "problem": str(error)}
-    return {"keys": keys, "named": named, "problem": ""}
+        return {"keys": [], "named": [], "sweeps": [], "problem": str(error)}
+    keys = [entry.key for entry in matching]
+    return {"keys": keys, "named": named, "sweeps": sweeps.rank_sweeps(matching), "problem": ""}
 
 
 def _mentions(word: str, entry: trainings.Entry) -> bool:

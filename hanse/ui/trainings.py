@@ -40,6 +40,7 @@ class Entry:
     processes: the names of the logs that can be shown.
     clusters: the hub's EdgeClusters.
     failed_earlier: the clusters with a failed reply in a completed simulation's history.
+    is_resuming: whether a simulation with earlier rounds is starting again.
     """
 
     key: str
@@ -50,6 +51,7 @@ class Entry:
     processes: tuple[str, ...] = ()
     clusters: tuple[Object, ...] = ()
     failed_earlier: tuple[str, ...] = ()
+    is_resuming: bool = False
 
     @functools.cached_property
     def training(self) -> Training:
@@ -109,6 +111,11 @@ def _ending(entry: Entry) -> tuple[str, str]:
         return record.state, _capitalize(sentences.sentence(message)) if _was_cut_short(entry) else message
     if record.has_exited:
         return run_outcome.INTERRUPTED, "The command that ran this simulation ended before the training."
+    if entry.is_resuming:
+        return (
+            "Preparing",
+            "The simulation is resuming, and continues once the hub and the edges have started.",
+        )
     return ("", "") if record.training.resource else ("Preparing", "The hub and the edges are starting.")
 
 
@@ -194,6 +201,7 @@ def detail(entry: Entry, missed: Iterable[failure_cards.MissedReply] = ()) -> di
         "headline": report.headline,
         "wasCutShort": _was_cut_short(entry),
         "isOver": entry.record.is_over,
+        "isResuming": entry.is_resuming,
         "dataset": entry.training.dataset or entry.card.get("dataset"),
         "diverged": training_status.diverged(status),
         "warnings": training_status.list_warnings(status),

@@ -119,4 +119,4 @@ def report(
     width = min(shutil.get_terminal_size((_LINE_CHARACTERS, 0)).columns, _LINE_CHARACTERS)
     lines = [*textwrap.wrap(tables.plain(written.summary), width, break_on_hyphens=False)]
     lines.append(f"the report is in {earlier_runs.shown(written.path)}")
-    output.result(form, "\n".join(lines), {"path": str(written.path), "summary": written.summary})
+    output.result(form, "\n".join(lines), {**vars(written), "path": str(written.path)})

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Any, Final
 from xml.etree import ElementTree as ET
 
 from federation.api import sentences
@@ -54,6 +54,28 @@ def worth(matrix: Matrix, metrics: Sequence[str]) -> _Section:
         yield element("p", unknown, look="note")
     if rivals.note:
         yield element("p", rivals.note, look="note")
+
+
+def list_verdicts(matrix: Matrix) -> list[dict[str, Any]]:
+    """Return how the federated model compares with each cluster's own one on that cluster's rows, as JSON."""
+
+    def to_json(estimate: intervals.Estimate | None) -> dict[str, Any] | None:
+        return estimate and {"value": estimate.value, "interval": estimate.limits and list(estimate.limits)}
+
+    gains, local_models = matrix.gains(None), matrix.rivals.local_models
+    return [
+        {
+            "name": name,
+            "verdict": gains[name].verdict.name.title() if name in gains else "NotCompared",
+            "rows": matrix.rows([name]),
+            "federated": to_json(matrix.estimate(matrix.federated, [name], matrix.metric)),
+            "alone": to_json(
+                matrix.estimate(local_models.get(name, EvaluatedModel()), [name], matrix.metric)
+            ),
+            "difference": to_json(gains[name].difference if name in gains else None),
+        }
+        for name in matrix.clusters
+    ]
 
 
 def left_out(matrix: Matrix) -> _Section:

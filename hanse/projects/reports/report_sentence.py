@@ -29,7 +29,7 @@ def summarize(matrix: Matrix) -> str:
 
 
 def answer(matrix: Matrix) -> str:
-    """Return whether federating was worth it, in one or two sentences; empty without a comparison."""
+    """Return whether federating was worth it, in up to three sentences; empty without a comparison."""
     gains = matrix.gains(None) if matrix.run.card else {}
     if not gains:
         return ""
@@ -50,14 +50,30 @@ def answer(matrix: Matrix) -> str:
             f"{subject} {singular if len(names) == 1 else plural}" + (f" ({_and(names)})" if names else "")
         )
     first = f"{opening} {', '.join(counts[:-1])}{' and ' if counts[1:] else ''}{counts[-1]}{_limits(matrix)}."
+    if losers := _with(gains, Verdict.WORSE):
+        first += f" {_describe_largest_loss(matrix, {name: gains[name] for name in losers})}"
     if not unjudged:
         return first
-    observed = _and([f"{signed(gain.difference.value)} at {name}" for name, gain in unjudged.items()])
+    differences = [(name, gain.difference.value) for name, gain in unjudged.items()]
+    if len(differences) > _NAMED + 1:  # not all are shown, so the worst come first
+        is_maximised = matrix.run.training.direction(matrix.metric).is_maximised
+        differences.sort(key=lambda difference: difference[1], reverse=not is_maximised)
+    observed = _and([f"{signed(value)} at {name}" for name, value in differences])
     if all(gain.difference.limits for gain in unjudged.values()):
         caveat = f"Hanse does not know whether a higher {matrix.metric} is better"
     else:
         caveat = "without an interval, that may be chance"
     return f"{first} The federated model's {matrix.metric} differs by {observed}, but {caveat}."
+
+
+def _describe_largest_loss(matrix: Matrix, losses: Mapping[str, Gain]) -> str:
+    name = max(losses, key=lambda name: abs(losses[name].difference.value))
+    difference = losses[name].difference
+    return (
+        f"The {'largest ' if len(losses) > 1 else ''}loss is at {name}, where the federated model's "
+        f"{matrix.metric} differs by {signed(difference.value)} "
+        f"(95 % interval {interval(difference, is_signed=True)})."
+    )
 
 
 def _group_differences(matrix: Matrix, gains: Mapping[str, Gain]) -> list[tuple[str, str, list[str]]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import dataclasses
 import functools
 from pathlib import Path
+from typing import Any
 
 from coordinator.models.runs import Record
 from federation.api import sentences
@@ -19,6 +20,7 @@ from hanse.projects.reports import (
     alone_on_hub,
     fairness,
     model_matrix,
+    report_comparison,
     report_page,
     report_sentence,
 )
@@ -32,10 +34,14 @@ class Report:
     """Describes a written report.
 
     summary: the sentences with which it begins; empty without a model.
+    metric: the one that decides who gains.
+    clusters: each one's verdict and figures on its own rows, as JSON.
     """
 
     path: Path
     summary: str
+    metric: str
+    clusters: list[dict[str, Any]]
 
 
 def write(
@@ -104,7 +110,7 @@ def write(
         durable.replace(path, text.encode(errors="replace"))
     except OSError as error:
         raise Refused(f"{path}: {error.strerror}; choose another file with --to") from error
-    return Report(path, summary)
+    return Report(path, summary, matrix.metric, report_comparison.list_verdicts(matrix))
 
 
 def _check_metric(run: Record, metric: str) -> None:

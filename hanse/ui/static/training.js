@@ -310,6 +310,8 @@ export class TrainingPage {
   attention() {
     const { training } = this;
     const { memberships, awaited, isOver } = training;
+    if (training.isResuming) return tile("Clusters", el("p", { class: "big" }, "–"), "They are rejoining.");
+    if (!memberships.length) return tile("Clusters", el("p", { class: "big" }, "–"), isOver ? "None was selected." : "None has been selected yet.");
     const failed = memberships.filter((membership) => membership.hasFailed);
     const absent = memberships.filter((membership) => !membership.hasFailed && membership.state in PROBLEMS);
     const unanswered = memberships.filter((membership) => this.neverReplied(membership));

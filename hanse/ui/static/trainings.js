@@ -23,12 +23,19 @@ const view = { filter: "", sortedBy: "", direction: 1, isShown: new Map(), chose
 
 export const link = (page, keys) => `#/${page}/${keys.map(encodeURIComponent).join(",")}`;
 
+/** The address has the filter, so that a reload or a bookmark keeps it. */
+function setFilter(text) {
+  view.filter = text;
+  if (text || location.hash.startsWith("#/trainings/")) history.replaceState(null, "", text ? link("trainings", [text]) : "#/");
+}
+
 export class TrainingsPage {
-  constructor(place) {
+  constructor(place, [filter = view.filter]) {
     Object.assign(this, { place, keys: [] });
+    setFilter(filter);
     place.addEventListener("input", (event) => {
       if (event.target.id !== "search") return;
-      view.filter = event.target.value;
+      setFilter(event.target.value);
       this.search().then(() => this.draw(), () => {}); // the header reports a lost connection
     });
     new ResizeObserver(() => {
@@ -44,7 +51,7 @@ export class TrainingsPage {
       (left, right) => running(right) - running(left) || began(right).localeCompare(began(left)) || left.key.localeCompare(right.key),
     );
     this.notes = listing.notes;
-    this.ranks = indexRanks(listing.sweeps);
+    this.sweeps = listing.sweeps;
     this.draw();
   }
 
@@ -72,7 +79,8 @@ export class TrainingsPage {
   draw() {
     if (!this.listing || !this.place.isConnected) return;
     document.title = "Trainings";
-    const { keys, named = [], problem } = this.matching ?? {};
+    const { keys, named = [], problem, sweeps = this.sweeps } = this.matching ?? {};
+    this.ranks = indexRanks(sweeps);
     let shown = this.listing.filter(({ key }) => !keys || keys.has(key));
     this.columns = [...FACTS.slice(0, 3), ...columnsOf(shown), ...FACTS.slice(3)];
     const inUse = [view.sortedBy, ...this.columns.filter(({ id, label }) => [id, label, `spec.${id}`].some((name) => named.includes(name.toLowerCase()))).map(({ id }) => id)];
@@ -106,9 +114,11 @@ export class TrainingsPage {
   /** The row above the runs of a sweep. */
   sweepRow({ tag, metric, groups, partitions }, runs) {
     const best = groups.find(({ isBest }) => isBest);
-    const result = partitions > 1 ? `ranked within each of ${partitions} partitions` : best && `best ${metric} ${formatMean(best)}`;
+    const total = this.listing.filter(({ notes }) => notes?.tags.includes(tag)).length;
+    const isFiltered = runs.length < total;
+    const result = partitions > 1 ? `ranked within each of ${partitions} partitions` : best && `best ${metric} ${isFiltered ? "of these " : ""}${formatMean(best)}`;
     const diverged = runs.filter((run) => words.phaseOf(run) === "Diverged").length;
-    const facts = [words.count(runs.length, "run"), result, diverged && `${diverged} diverged`];
+    const facts = [isFiltered ? `${runs.length} of ${total} runs` : words.count(runs.length, "run"), result, diverged && `${diverged} diverged`];
     const compare = el("a", { href: link("sweep", [tag]) }, "Table and curves");
     return el("tr", { class: "sweep", role: "row" }, el("th", { scope: "rowgroup", colspan: this.visible.length + 1 }, tag, el("span", { class: "note" }, facts.filter(Boolean).join(" · ")), compare));
   }
@@ -173,6 +183,9 @@ function valueCell({ id, of, isMetric }, training) {
 const bestFlag = () => el("span", { class: "flag best" }, "best");
 const aside = (text, title = text) => el("span", { class: "why", title }, text);
 
+/** What tells a run without a name from the others: the time in its directory's name, or else that name's end. */
+const endOf = (place) => place.split("/").at(-1).replace(/^.+-\d{8}-(?=\d{6})/, "…").replace(/^.{2,}(?=.{18}$)/u, "…");
+
 function nameCell(training, { ranks, isGrouped }) {
   const { key, place, notes } = training;
   const { sweep, group } = ranks.get(key) ?? {};
@@ -185,7 +198,7 @@ function nameCell(training, { ranks, isGrouped }) {
     el("a", { href: link("training", [key]), title: `${titleOf(training)} ${place}` }, title || titleOf(training)),
     group?.isBest && !sweep.hasSeeds && bestFlag(),
     tagsOf(isGrouped && sweep ? { notes: { tags: notes.tags.filter((tag) => tag !== sweep.tag) } } : training),
-    notes && !notes.name && aside(place.split("/").at(-1).replace(/^.+-\d{8}-(?=\d{6})/, "…"), place),
+    notes && !notes.name && el("span", { class: "why place", title: place }, endOf(place)),
     notes?.note && aside(notes.note),
     notes && el("button", { class: "link", "data-do": "notes", "data-name": key }, "Edit"),
   );

@@ -24,7 +24,9 @@ from federation.models import round_history
 from federation.serving import predictors, request_metrics
 from federation.serving import server as model_server
 from hanse.common.session.session import Session
+from hanse.projects.reports import model_matrix, report_page
 from hanse.results import live_status, outcomes, run_notes
+from hanse.results import records as run_records
 from hanse.ui import hub, run_directories, server
 from tests.fakes import api_server, awkward_runs, browser, file_app, histories
 from tests.loopback.pages.browsing import assert_fits, serving
@@ -465,6 +467,94 @@ async def test_a_sweep_is_ranked_by_the_mean_of_comparable_seeds(tmp_path: Path,
         assert await tab.locator(".curves").evaluate("chart => chart.clientWidth") > 1000
 
 
+async def test_a_filter_hides_the_results_of_its_runs_explains_itself_and_survives_a_reload(
+    tmp_path: Path, tab: async_api.Page
+) -> None:
+    for rate, loss in ((1, 0.2), (2, 0.5), (3, 0.7)):
+        histories.swept(tmp_path / f"rate={rate}", (0.9, loss), rate=rate)
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        await expect(tab.locator("tr.sweep")).to_contain_text("3 runs · best loss 0.200")
+        for text, shown in (
+            ("loss<0.3 or rate=3", 'cannot have "or"'),
+            ("loss below 0.3", 'No training has "loss" in its name'),
+        ):
+            await tab.get_by_role("searchbox").fill(text)
+            await expect(tab.locator("main").get_by_role("status")).to_contain_text(shown)
+        await tab.get_by_role("searchbox").fill("loss>0.3 and rate!=1")
+        for _ in range(2):
+            await expect(tab.locator("tr.sweep")).to_contain_text("2 of 3 runs · best loss of these 0.500")
+            await tab.reload()
+        await expect(tab.get_by_role("searchbox")).to_have_value("loss>0.3 and rate!=1")
+
+
+async def test_runs_without_names_can_be_told_apart(tmp_path: Path, tab: async_api.Page) -> None:
+    for number in (1, 2):
+        run = tmp_path / f"hospitals-20261222-10000{number}-123456"
+        settings = dict.fromkeys(
+            ("learning-rate", "weight-decay", "momentum", "local-epochs", "size"), number
+        )
+        histories.swept(run, (0.9, 0.5), **settings)
+        run_notes.change(run, lambda _: Notes(tags=("for the paper",)))
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address())
+        places = tab.locator("tbody th .why")
+        await expect(places).to_have_text(["…100001-123456", "…100002-123456"])
+        assert await places.evaluate_all("all => all.every((text) => text.scrollWidth <= text.clientWidth)")
+
+
+async def test_a_resumed_run_shows_its_newest_round(tmp_path: Path, tab: async_api.Page) -> None:
+    """The files change as in `hanse simulate --resume`, which leaves the earlier model until its end."""
+    run, records = tmp_path / "run", list(histories.rounds(9))
+    histories.end(run, 4)
+    histories.status(run, phase="Failed")
+    histories.append(run, records[:4])
+    (run / "card.json").write_text(json.dumps({"round": 4, "sha256": histories.SHA256}))
+    async with serving(tmp_path, tab) as page:
+        await tab.goto(page.address(run_directories.key_of(run)))
+        await expect(tab.locator(".tiles")).to_contain_text("in round 4, whose model was kept")
+        with outcomes.claim(run, resumes=True):
+            (run / outcomes.REPORT_FILE).unlink()
+            await expect(tab.locator(".tiles")).to_contain_text("They are rejoining.")
+            state = json.loads((run / live_status.FILE).read_text())
+            del state["training"]["status"]
+            state["training"]["spec"]["dataset"] = "restarted"
+            (run / live_status.FILE).write_text(json.dumps(state))
+            await expect(tab.locator(".facts")).to_contain_text("restarted")
+            await expect(tab.locator(".heading")).to_contain_text("preparingThe simulation is resuming")
+            await expect(tab.locator(".tiles")).to_contain_text("They are rejoining.")
+            histories.status(run, round={"current": 10, "total": 20})
+            histories.append(run, records[4:])
+            await expect(tab.locator(".tiles")).to_contain_text(re.compile(r"in round 9\+.*4 of 4take part"))
+
+
+async def test_no_figure_of_a_printed_report_breaks(tmp_path: Path, tab: async_api.Page) -> None:
+    """A4 with margins of 2 cm is 643 pixels wide."""
+    names = [f"universitaetsklinikum-{town}" for town in ("bern", "chur", "sion", "zug", "thun")]
+    replies = {
+        name: round_history.Reply("Reported", examples=500, metrics={"accuracy": 0.678}) for name in names
+    }
+    better = {name: dataclasses.replace(reply, metrics={"accuracy": 0.8}) for name, reply in replies.items()}
+    histories.end(tmp_path, 1)
+    evaluated = {"Evaluate": round_history.measurements_document(round_history.Phase(clusters=replies))}
+    (tmp_path / "card.json").write_text(
+        json.dumps({"round": 1, "sha256": histories.SHA256, "kept_metrics": evaluated})
+    )
+    rivals = model_matrix.Rivals({name: model_matrix.EvaluatedModel(better) for name in names})
+    await tab.set_viewport_size({"width": 643, "height": 970})
+    await tab.emulate_media(media="print")
+    await tab.set_content(report_page.html(model_matrix.Matrix(run_records.read(tmp_path), rivals)))
+    line_counts = await tab.locator("td").evaluate_all(
+        """cells => cells.filter((cell) => /^[0-9.,]+$/.test(cell.firstChild?.data)).map((cell) => {
+            const range = document.createRange();
+            range.selectNode(cell.firstChild);
+            return range.getClientRects().length;
+        })"""
+    )
+    assert set(line_counts) == {1}
+    assert await tab.evaluate("document.documentElement.scrollWidth") <= 643
+
+
 async def test_a_sweep_of_18_runs_has_its_table_and_a_band_for_each_method(
     tmp_path: Path, tab: async_api.Page
 ) -> None:
@@ -546,13 +636,13 @@ async def test_a_form_uploads_a_scan_and_downloads_its_mask(tab: async_api.Page,
     served = model_server.ModelServer(model_server.LoadedModel("m", "1", "00", predictor), has_form=True)
     try:
         await tab.goto(f"http://{await served.start('127.0.0.1', 0)}")
-        for name, shown in (("scan.tar.gz", "ends in .nii.gz or .nii"), ("Ada.NII", "Download mask.nii.gz")):
+        for name, shown in (("scan.tar.gz", "ends in .nii.gz or .nii"), ("Ada.NII", "Download Ada.nii.gz")):
             (tmp_path / name).write_bytes(b"\0\xffa")
             await tab.get_by_label("scan").set_input_files(tmp_path / name)
             await tab.get_by_label("factor").fill("1.5")
             await tab.get_by_role("button", name="Ask the model").click()
             await expect(tab.get_by_role("status")).to_contain_text(shown)
-        await expect(tab.locator("dd")).to_have_text(["Download mask.nii.gz", "4.5", ".nii"])
+        await expect(tab.locator("dd")).to_have_text(["Download Ada.nii.gz", "4.5", ".nii"])
         async with tab.expect_download() as download:
             await tab.get_by_role("link").click()
         assert Path(await (await download.value).path()).read_bytes() == b"a\xff\0"  # noqa: ASYNC240

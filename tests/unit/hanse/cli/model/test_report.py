@@ -42,7 +42,8 @@ def test_a_report_is_one_file_with_the_apps_words_as_text(tmp_path: Path) -> Non
     (run / "files/errors.csv").write_text("name\nErika\n")
     run_notes.change(run, lambda _: Notes(name=MARKUP))
 
-    assert report(run, "--no-alone").exit_code == 0
+    printed = json.loads(report(run, "--no-alone", "-o", "json").stdout)
+    assert printed.keys() == {"path", "summary", "metric", "clusters"}
     page = (run / "report.html").read_text()
     for text in (
         "Children.\n&lt;script",

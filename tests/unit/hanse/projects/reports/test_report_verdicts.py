@@ -15,7 +15,13 @@ from coordinator.models.training_view import Training
 from federation.models import round_history
 from federation.models.round_history import Reply
 from hanse.common.session.session import Session
-from hanse.projects.reports import alone_in_simulation, fairness, report_page, report_sentence
+from hanse.projects.reports import (
+    alone_in_simulation,
+    fairness,
+    report_comparison,
+    report_page,
+    report_sentence,
+)
 from hanse.projects.reports.model_matrix import EvaluatedModel, Matrix, Rivals
 from tests.fakes import histories, resources
 
@@ -58,10 +64,30 @@ def test_the_first_sentence_says_what_is_predicted_and_who_gains(tmp_path: Path)
     assert report_sentence.summarize(compared(tmp_path, 100)) == (
         "Compared with training alone, by accuracy on each cluster's own rows, 1 of 2 clusters gains "
         "(bern), 1 loses (chur) and 0 show no clear difference. "
+        "The loss is at chur, where the federated model's accuracy differs by -0.100 (95 % interval -0.174 "
+        "to -0.042). "
         "The model predicts kind (one of 2 classes) from beak and wing, with accuracy 0.900 (95 % interval "
         "0.851 to 0.934) on 200 evaluation rows of all clusters; on these rows it is better than the own "
         "model of bern."
     )
+
+
+def test_the_largest_loss_has_its_size_and_each_cluster_its_verdict(tmp_path: Path) -> None:
+    """The interval of 0.9 - 1.0 on 100 rows is Newcombe's, from Wilson's 0.826 to 0.945 and 0.963 to 1."""
+    alone = {"bern": 0.5, "chur": 1.0, "sion": 0.95}
+    rivals = Rivals({name: EvaluatedModel(replies(100, **{name: value})) for name, value in alone.items()})
+    matrix = Matrix(run_of(tmp_path, replies(100, bern=0.9, chur=0.9, sion=0.6, zug=0.7)), rivals)
+    assert "largest loss is at sion, where the federated model's accuracy differs by -0.350" in words(matrix)
+    clusters = json.loads(json.dumps(report_comparison.list_verdicts(matrix)))
+    assert [cluster["verdict"] for cluster in clusters] == ["Better", "Worse", "Worse", "NotCompared"]
+    chur = clusters[1]
+    assert (chur["name"], chur["rows"], chur["federated"]["value"], chur["alone"]["value"]) == (
+        "chur",
+        100,
+        0.9,
+        1,
+    )
+    assert chur["difference"]["interval"] == pytest.approx([-0.174, -0.042], abs=0.001)
 
 
 def test_a_task_in_other_words_is_quoted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
