@@ -60,7 +60,9 @@ def list_verdicts(matrix: Matrix) -> list[dict[str, Any]]:
     """Return how the federated model compares with each cluster's own one on that cluster's rows, as JSON."""
 
     def to_json(estimate: intervals.Estimate | None) -> dict[str, Any] | None:
-        return estimate and {"value": estimate.value, "interval": estimate.limits and list(estimate.limits)}
+        if estimate is None:
+            return None
+        return {"value": estimate.value, "interval": estimate.limits and list(estimate.limits)}
 
     gains, local_models = matrix.gains(None), matrix.rivals.local_models
     return [

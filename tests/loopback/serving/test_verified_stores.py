@@ -116,9 +116,8 @@ def generate_ssh_key() -> tuple[bytes, str]:
 
 @pytest.mark.machine
 @pytest.mark.promise("An SFTP store is verified with the known hosts, and a revoked key is refused")
-def test_sshd_is_verified_whatever_else_known_hosts_has(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_an_unknown_host_key_needs_the_users_consent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a real sshd, and with the lines in known_hosts that paramiko cannot read."""
     (host_private, host), (user_private, user), (_, other) = (generate_ssh_key() for _ in range(3))
     (tmp_path / "id").write_bytes(user_private)
     login = {"username": file_servers.USER, "key_filename": str(tmp_path / "id"), "allow_agent": False}
