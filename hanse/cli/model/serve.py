@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from federation.api.text import untrusted_text
-from federation.system import parent_death, stop_deadline
+from federation.system import parent_death
 from hanse.cli.common import options, output
-from hanse.cli.model import local_models
+from hanse.cli.model import local_models, stop_deadline
 from hanse.common.api_server import kube_api
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
