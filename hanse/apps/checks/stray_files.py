@@ -23,8 +23,8 @@ from hanse.common.session.errors import Refused
 SUFFIXES = (".json", ".jsonl", ".yaml", ".yml", ".toml")
 
 _SETTINGS_OF_TOOLS = re.compile(
-    r"(pyproject|pylock(\.[^.]+)?|\.?(cargo|cliff|coveragerc|hatch|mise|pdm|pixi|poetry|pylintrc|pyrefly|pytest"
-    r"|ruff|rumdl|taplo|towncrier|tox|ty|_?typos|uv))\.toml",
+    r"(pyproject(\.original)?|pylock(\.[^.]+)?|hanse-partition|\.?(cargo|cliff|coveragerc|hatch|mise|pdm|pixi"
+    r"|poetry|pylintrc|pyrefly|pytest|ruff|rumdl|taplo|towncrier|tox|ty|_?typos|uv))\.toml",
     re.IGNORECASE,
 )
 _END_OF_NAME = re.compile(rf"(?:{'|'.join(map(re.escape, SUFFIXES))})(?![\w-])")

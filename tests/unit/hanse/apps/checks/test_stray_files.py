@@ -55,6 +55,7 @@ clientapp = "demo.apps:client"
         ("secrets.toml", "", True),
         ("secrets.toml", 'open("secrets.toml")', False),
         ("pylock.toml", "", False),
+        ("pyproject.original.toml", "", False),
         ("demo/ruff.toml", "", False),
     ],
 )
