@@ -143,9 +143,8 @@ class Worker:
         return f"{type(error)}:<'{self._app_code.describe(error)}'>"
 
     def _report_failure(self, message: Message, error: BaseException, code: int, reason: str) -> Answer:
-        whole_reason = (
-            reason.replace(self._app_code.substitute, str(error)) if self._app_code.substitute else reason
-        )
+        shared_text = self._app_code.describe(error)
+        whole_reason = reason.replace(shared_text, str(error)) if shared_text else reason
         log.error(
             "client app failed",
             message_type=message.metadata.message_type,

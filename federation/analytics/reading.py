@@ -51,6 +51,8 @@ class Table:
     codebooks: by column with value labels, the number of each label, by its `cells.category`.
     padded, gap_words: by column, see `files.Content`.
     time_order: of the rows by the column of the setting `time`; None without that setting.
+    titles: by column, its name as a file spells it.
+    unlisted_identifiers: the columns that may identify persons, and that the owner neither allows nor denies.
     lacks_times: some rows of the files are left out, because they have no time.
     """
 
@@ -79,6 +81,8 @@ class Table:
     lacks_times: bool = False
     split_person: str = ""
     person_ids: cells.Column | None = None
+    titles: dict[str, str] = dataclasses.field(default_factory=dict)
+    unlisted_identifiers: set[str] = dataclasses.field(default_factory=set)
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -86,6 +90,9 @@ class Table:
     def __getitem__(self, name: str) -> cells.Column:
         """A column that no file has is all gaps."""
         return self.columns[name] if name in self.columns else cells.Column.of_gaps(len(self))
+
+    def spell(self, name: str) -> str:
+        return self.titles.get(name, name)
 
     def rows(self, chosen: cells.Rows) -> Table:
         return dataclasses.replace(
@@ -388,6 +395,9 @@ def _remove_kept_columns(table: Table, named_by_hub: str) -> None:
         )
         raise Withheld(f"this edge's owner does not let templates use {named_by_hub}; {step}")
     for name in table.kept - {named_by_hub}:
+        is_undecided = name not in table.limits.listed_columns and not table.split_person
+        if is_undecided and person_columns.may_identify(table.spell(name), table[name]):
+            table.unlisted_identifiers.add(name)
         table.columns[name] = cells.Column.of_gaps(len(table))
         for facts in (
             table.guesses,
@@ -407,6 +417,9 @@ def columns_of(
     """Return a file's columns with the settings' replacements. table: gets guesses, problems and units."""
     columns, stated_units = {}, dict(enumerate(layout.units))
     for place, name in enumerate(map(str.casefold, layout.header)):
+        title = " ".join("".join(layout.titles[place : place + 1]).split())
+        if notation.key(title) == name:  # the reader renames a column whose name is empty or taken
+            table.titles.setdefault(name, title)
         column = replace_cells(content.columns[place], name, settings)
         if spelling := _spelling_of(column, layout):
             table.spellings[name] = spelling

@@ -22,6 +22,9 @@ from federation.apps import owner_settings
 from federation.apps.errors import NoResult
 
 ALL_COLUMNS = ""
+NONE = "none"
+"""As the value of `person` or `time`, it answers that no column has that role."""
+OPTIONAL = "optional-inputs"
 _IN_BACKTICKS = re.compile(r"`([^`]+)`")
 _QUOTED_COMMA = "\ue000"
 """A character for private use, which stands for a comma while a list is split."""
@@ -38,6 +41,10 @@ class Settings:
     limits: those of the dataset's owner.
     time, threshold, folds, fold: only `training.validation` sets these. `of` must not read their keys,
         because an app of an earlier release may have keys of the same names.
+    has_no_person, has_no_time: the setting is NONE, so `person` or `time` is empty.
+    asks_time: the project is from 0.14.0 or later, and must say whether time matters; see `questions`.
+    optional: inputs that an edge may lack, or whose categories the model need not know.
+    is_random_part: a simulation has drawn this edge's rows from the same table as those of the others.
     """
 
     label: str = ""
@@ -55,6 +62,11 @@ class Settings:
     threshold: float = 0.0
     folds: int = 0
     fold: int = 0
+    has_no_person: bool = False
+    has_no_time: bool = False
+    asks_time: bool = False
+    optional: tuple[str, ...] = ()
+    is_random_part: bool = False
 
     @classmethod
     def of(cls, config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
@@ -68,16 +80,17 @@ class Settings:
             raise NoResult(f"validation-fraction is {fraction}; want a number between 0 and 1")
         if (task := text("task").lower()) not in ("", tasks.CLASSIFICATION, tasks.REGRESSION):
             raise NoResult(f"task is {task}; want {tasks.CLASSIFICATION} or {tasks.REGRESSION}")
-        ignore, categories, numbers = (
-            tuple(map(name, split_names(text(key)))) for key in ("ignore", "categories", "numbers")
+        ignore, categories, numbers, optional = (
+            tuple(map(name, split_names(text(key)))) for key in ("ignore", "categories", "numbers", OPTIONAL)
         )
-        limits = Limits.parse(owner_settings.get_published() if node_config is None else node_config)
+        node_config = owner_settings.get_published() if node_config is None else node_config
+        limits = Limits.parse(node_config)
         if text("leave-out"):  # those sites add zeros, so a masked sum can be that of this site alone
             limits = dataclasses.replace(limits, is_masked=False)
         return cls(
             label=name(text("label")),
             task=task,
-            person=name(text("person")),
+            person="" if is_none(text("person")) else name(text("person")),
             ignore=ignore,
             categories=categories,
             numbers=numbers,
@@ -86,7 +99,14 @@ class Settings:
             replacements=(*_gaps(text("gaps")), *_values(text("values"))),
             validation_fraction=fraction,
             limits=limits,
+            has_no_person=is_none(text("person")),
+            optional=optional,
+            is_random_part=node_config.get(owner_settings.RANDOM_PART) is True,
         )
+
+    @property
+    def is_time_open(self) -> bool:
+        return self.asks_time and not self.time and not self.has_no_time
 
     @property
     def held_out_lots(self) -> tuple[float, float]:
@@ -120,6 +140,10 @@ class Settings:
         return {column: key for column, key in names.items() if column}
 
 
+def is_none(text: str) -> bool:
+    return text.strip().lower() == NONE
+
+
 def name(text: str) -> str:
     return notation.key(unquote(text))
 
@@ -138,17 +162,25 @@ def listed(names: Iterable[str]) -> str:
 
 
 def list_gaps(entries: Iterable[tuple[str, str]]) -> str:
-    """Return the text of `gaps` for these pairs of a column and a code."""
+    """Return the text of `gaps` or `values` for these pairs of a column and an item."""
+    by_column: dict[str, list[str]] = {}
+    for column, item in entries:
+        by_column.setdefault(column, []).append(listed([item]))
     parts = []
-    for column, code in entries:
+    for column, items in by_column.items():
         quoted = f"`{column}`" if set(column) & set(":;") else column
-        parts.append(f"{quoted}: {listed([code])}" if column else listed([code]))
+        parts.append(f"{quoted}: {', '.join(items)}" if column else ", ".join(items))
     return "; ".join(parts)
 
 
-def advise_numbers(names: Iterable[str], settings: Settings) -> str:
-    """Return the line of training.yaml that accepts these columns as they are."""
-    return f"`numbers: {json.dumps(listed([*settings.numbers, *names]), ensure_ascii=False)}`"
+def list_values(entries: Iterable[tuple[str, str, str]]) -> str:
+    """Return the text of `values` for these columns, each with an old and a new value."""
+    return list_gaps((column, f"{old}={new}") for column, old, new in entries)
+
+
+def advise(key: str, names: Iterable[str]) -> str:
+    """Return the line of training.yaml that lists these columns."""
+    return f"`{key}: {json.dumps(listed(dict.fromkeys(names)), ensure_ascii=False)}`"
 
 
 def split_list(text: str) -> list[str]:

@@ -171,7 +171,8 @@ def check_for_private_data(project: Mapping[str, Any], overrides: Mapping[str, A
             defaults = _table(project, pathlib.Path(PROJECT_FILE), "tool", "flwr", "app", "config")
             run_config = flatten(defaults) | flatten(overrides)
             for key, reason in reasons.items():
-                if run_config.get(key):
+                is_answered_with_none = key == "time" and str(run_config.get(key)).strip().lower() == "none"
+                if run_config.get(key) and not is_answered_with_none:  # as in the table templates
                     refusal = f"run config {key} cannot be used with a private dataset, because {reason}"
                     raise errors.NotForPrivateData(f"{untrusted_text.one_line(refusal, 400)}; remove it")
 

@@ -22,6 +22,8 @@ PRIVATE: Final = "hanse.private"
 MINIMUM_PERSONS: Final = "minimum-persons"
 PERSONS_PER_TERM: Final = "persons-per-term"
 """The fields of `spec.disclosure`. Owners of 0.5.0 wrote these two keys into nodeConfig, and still can."""
+RANDOM_PART: Final = "random-part"
+"""A simulation sets it while its edges have random parts of one table, which cannot differ in their units."""
 DEFAULT_MINIMUM_PERSONS: Final = 5
 DEFAULT_PERSONS_PER_TERM: Final = 3
 

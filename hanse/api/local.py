@@ -59,8 +59,9 @@ def new(
     dirichlet: alpha of a distribution that divides each class of `label` unevenly; 0.5 is usual.
     private: with the template torch, a trainer that clips each person's gradient, and edges that add noise.
     masks: for a study, sklearn or torch, each owner demands secure aggregation among all edges.
-    person: the column that names a row's person. A template holds out all rows of a person, or none.
+    person: the column that names a row's person. A template holds out all rows of a person together.
     time: the column with each row's time. A template holds out the latest rows; `app` gets them in order.
+        If a table leaves `person` or `time` open, this raises Refused; pass a column, or "none".
     formula, family, group: for a study, such as "death ~ age + sex", "binomial" and "sex".
     derive, include, models, table_one: the rest of its plan, as in its training.yaml.
     text, answer: the column with the texts, and in place of `label` the one that a language model writes.

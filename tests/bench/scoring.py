@@ -70,7 +70,7 @@ def _measure(run: parts.Run) -> None:
         project, table = directory / "stays", directory / "table.csv"
         write_table(table, 1000)
         hanse = ("-m", "hanse.cli.main")
-        _python(*hanse, "new", project, "--partition", table, "--edges", 2)
+        _python(*hanse, "new", project, "--partition", table, "--edges", 2, "--time", "seen")
         _python(*hanse, "simulate", project, "--offline", "--keep", project / "run")
         for rows in (100_000,) if run.quick else (1_000_000, 3_000_000):
             write_table(table, rows)

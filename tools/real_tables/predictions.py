@@ -6,8 +6,12 @@ pipeline that shares no code with Hanse: pandas reads the table, and scikit-lear
 
 from __future__ import annotations
 
+import contextlib
 import dataclasses
 import importlib.util
+import re
+import shlex
+import shutil
 import warnings
 from pathlib import Path
 
@@ -52,13 +56,30 @@ def judge(
     # Without the limits, a model has all rare levels. L-BFGS then needs the rounds that its warning asks for.
     needs_more_rounds = template == "sklearn" and not has_limits
     settings = (f"spec.app.runConfig.num-server-rounds={MOST_ROUNDS}",) if needs_more_rounds else ()
-    card = commands.simulated(place, table, ["--template", template, "--label", label], settings, edits)
+    card = _simulate(place, table, ["--template", template, "--label", label], settings, edits)
     commands.hanse(place, "report", "run", *() if compares and has_limits else ("--no-alone",))
     withheld = [text for text in card["data_use"]["warnings"] if "persons" in text]
     verdict = dataclasses.replace(_compare(place, table, template, card), withheld=" ".join(withheld[:1]))
     if verdict.word == AGREES and card["data_use"]["without"]:  # it is not the model of the whole table
         return dataclasses.replace(verdict, word=SENTENCE)
     return verdict
+
+
+def _simulate(place: Path, table: pd.DataFrame, options: list[str], settings: tuple, edits: dict) -> dict:
+    """Answer the questions of `hanse new`: nobody is a person, and a sole date is the time if that works."""
+    try:
+        return commands.simulated(place, table, options, settings, edits)
+    except commands.Stopped as stop:
+        flags = [shlex.split(flag) for flag in re.findall(r"`(--(?:person|time) .*?)`", str(stop))]
+        if not flags:
+            raise
+    options = options + [word for flag in flags if flag[1] == "none" for word in flag]
+    for flag in (flag for flag in flags if flag[0] == "--time" and flag[1] not in ("none", "COLUMN")):
+        with contextlib.suppress(commands.Stopped):
+            return commands.simulated(place, table, options + flag, settings, edits)
+        for directory in ("study", "run"):
+            shutil.rmtree(place / directory, ignore_errors=True)
+    return commands.simulated(place, table, options, settings, edits)
 
 
 def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Verdict:
@@ -80,7 +101,8 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     if value is None:
         return Verdict(SENTENCE, "; ".join([*texts, "no edge has held out a row"]))
     run_config = card["configuration"]["runConfig"]
-    if grouping := run_config["time"] or run_config["person"]:  # random splits would flatter these rows
+    settings = validation.read_settings(run_config, {})
+    if grouping := settings.time or settings.person:  # random splits would flatter these rows
         return _compare_held_out(place, template, schema, run_config, value, [*texts, f"split by {grouping}"])
     names = [name.casefold() for name in row_reader.layout(place / "table.csv").header]
     table = table.set_axis(names, axis="columns").dropna(subset=schema.label)
@@ -93,7 +115,7 @@ def _compare(place: Path, table: pd.DataFrame, template: str, card: dict) -> Ver
     coerced = [
         name
         for name in schema.numbers
-        if any(text.startswith(f"{name} has cells that are not numbers") for text in use["warnings"])
+        if any(text.startswith(f"{name} has cells ") for text in use["warnings"])
     ]
     table = table.assign(**{name: pd.to_numeric(table[name], errors="coerce") for name in coerced})
     low, high = _usual_range(table, schema.inputs, schema, template, dates=schema.dates)

@@ -134,6 +134,11 @@ class HanseGrid(batches.BatchGrid):
         return self._progress.rules.needs_members
 
     @property
+    def has_first_model(self) -> bool:
+        """Whether the model of spec.model.from replaces the app's initial arrays."""
+        return self._observer.first_model is not None
+
+    @property
     def first_version(self) -> str:
         """The version of Hanse under which the training began."""
         return self._history.keep_version(schema.FIRST_VERSION, VERSION)

@@ -12,6 +12,7 @@ The check counts persons, and applies three rules after the hub's settings have 
     personal_columns    which columns seem to have names, addresses or numbers that persons can share
     headers     the names and units of a file, which may be a patient's row
     errors      the mod that declares the templates' records
+    blending    the numbers of a column that may enter a sum
     training    the rows from which a template computes its model and its metrics
     images      the same for images
     studies     a study's columns, levels and models; `study_plans` compares its models

@@ -3,18 +3,26 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Final
 
 import numpy as np
 
 from federation.analytics.disclosure.limits import Limits, Withheld
 from federation.analytics.disclosure.persons import Persons, find_pairs
-from federation.analytics.reader import cells
+from federation.analytics.reader import cells, censored, dates_and_units, notation, times
 
 UNIQUE_SHARE: Final = 0.8
 """If this share of the persons have a value that nobody else has, the column names them."""
 
+MOST_REPEATED: Final = 10
+"""If more texts or ids than this repeat in a column, they may be those of persons; see `may_identify`."""
+
+_SAMPLED_TEXTS: Final = 200
+_SHARE_OF_MEASUREMENTS: Final = 0.8
+"""Half of the quarters, such as `1981 Q2`, look like numbers with a unit."""
+_CLOCK_TIME: Final = re.compile(r"\d\d?:\d\d(:\d\d)?([.,]\d+)? ?([ap]m|h|uhr)?", re.IGNORECASE)
+_CAMEL_CASE_ID: Final = re.compile(r".*[a-z](ID|Id|No|Nr|Number)")
 _LEAST_PERSONS: Final = 10
 """A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
 """
@@ -53,6 +61,38 @@ def may_be_id(name: str) -> bool:
     """Whether a name is that of an id, also of a visit or a row. A column `name` may have products."""
     name = re.sub(r"(?<=name)s$", "", name)
     return name != "name" and (may_be_person(name) or bool(_OTHER_ID_NAME.fullmatch(name)))
+
+
+def is_person_id(name: str) -> bool:
+    """Whether a name such as `customer_id` says who a person is, even if no value repeats at this edge."""
+    return bool(_CLEAR_NAME.fullmatch(name)) and not name.startswith("record") and not name.endswith("name")
+
+
+def may_identify(title: str, column: cells.Column) -> bool:
+    """Whether a column of texts or ids repeats so many values that only a user knows what they stand for.
+
+    title: the column's name as the file spells it.
+    """
+    name, texts = notation.key(title), column.text_counts
+    if 2 * texts.total() > (~column.is_gap).sum():
+        is_suspect = not (
+            are_measurements(texts) or times.has_dates(column) or censored.are_among_numbers(column)
+        )
+    else:
+        has_id_name = may_be_id(name) or _CODED_ID_NAME.fullmatch(name) or _CAMEL_CASE_ID.fullmatch(title)
+        is_suspect = bool(has_id_name) and not np.nansum(column.numbers % 1)
+    if not is_suspect or notation.is_concept_id(name):
+        return False
+    return int((np.bincount(column.category_indices())[1:] > 1).sum()) > MOST_REPEATED
+
+
+def are_measurements(texts: Collection[str]) -> bool:
+    """Whether nearly all texts are times of day or numbers with a unit, unlike the rooms 3a and 3b."""
+    sample = sorted(texts)[:: len(texts) // _SAMPLED_TEXTS + 1]
+    units = [quantity[1] for text in sample if (quantity := dates_and_units.quantity(text))]
+    is_named_unit = len(set(map(dates_and_units.unit_key, units))) == 1 or all(unit[1:] for unit in units)
+    clock_times = sum(bool(_CLOCK_TIME.fullmatch(text)) for text in sample)
+    return clock_times + (len(units) if is_named_unit else 0) > _SHARE_OF_MEASUREMENTS * len(sample)
 
 
 def choose_person(

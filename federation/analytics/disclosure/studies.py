@@ -19,7 +19,7 @@ from typing import Final
 import numpy as np
 
 from federation.analytics import reading
-from federation.analytics.disclosure import training
+from federation.analytics.disclosure import blending
 from federation.analytics.disclosure.persons import Persons, find_varying
 from federation.analytics.formula_language import expressions
 from federation.analytics.reader import cells
@@ -264,7 +264,7 @@ class Check:
         """Return a column's count, sum and sum of squares, and whether it has fractions. They set scales."""
         numbers = self.table[name].numbers
         is_usable = np.isfinite(numbers) & (not self.judge_origin(name))
-        values = training.release_numbers(self.table, name, np.where(is_usable, numbers, np.nan))
+        values = blending.release_numbers(self.table, name, np.where(is_usable, numbers, np.nan))
         return [len(values), float(values.sum()), float(values @ values), float((values % 1).any())]
 
     def _find_origin(self, name: str) -> Origin:

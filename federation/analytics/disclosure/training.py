@@ -21,7 +21,6 @@ apart, or if the inputs determine the label for all but a few people.
 from __future__ import annotations
 
 import dataclasses
-import enum
 import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
@@ -30,56 +29,23 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.analytics import reading
-from federation.analytics.disclosure.limits import TooFewPersons, Withheld
+from federation.analytics.disclosure import blending
+from federation.analytics.disclosure.blending import GAP, StaysOut
+from federation.analytics.disclosure.blending import Cause as Cause  # the templates use it from here
+from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.disclosure.persons import Persons, find_varying
 from federation.analytics.reader.cells import Flags, Floats, Indices
 from federation.analytics.settings import Settings
-from federation.analytics.training import gap_codes, model_metrics, newton, splits
+from federation.analytics.training import findings, model_check, model_metrics, newton, splits
 from federation.analytics.training.schema import Schema
 
 METRIC: Final = "hanse.withheld."
 """Begins the name of a metric for each flag of `Division.withheld`. Masks let no list leave."""
 DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY, LACKS_TIMES, HAS_SMALL_FOLD = 1, 2, 4, 8, 16
 """The first of these flags is their sum. STAYS_OUT is never added to another."""
-GAP: Final = -1
-"""Stands for a missing value, in place of the number of a row or a category."""
 
 _MOST_SET_APART: Final = 0.25
 """Without a larger share of its rows, an edge would train on a selection and not on its data."""
-
-
-class Cause(enum.IntEnum):
-    """Why an edge stays out."""
-
-    TOO_FEW_PERSONS = 0
-    RARE_CLASS = 1
-    UNNAMED_CLASS = 2
-    EXTREME_LABEL = 3
-    SET_APART = 4
-
-
-EXPLANATIONS: Final = {
-    Cause.TOO_FEW_PERSONS: "too few persons would remain",
-    Cause.RARE_CLASS: "too few persons have one of the classes",
-    Cause.UNNAMED_CLASS: "a class is too rare to be named",
-    Cause.EXTREME_LABEL: "the labels of a few persons would decide its sums",
-    Cause.SET_APART: "the columns set a few persons apart",
-}
-_STEPS: Final = {
-    Cause.TOO_FEW_PERSONS: "add rows",
-    Cause.RARE_CLASS: "have the owners demand secure aggregation",
-    Cause.UNNAMED_CLASS: "merge it into another class with values",
-    Cause.EXTREME_LABEL: "if these labels are codes such as 999, name them in gaps",
-    Cause.SET_APART: "list columns in ignore",
-}
-
-
-class StaysOut(TooFewPersons):
-    """This edge uses none of its rows."""
-
-    def __init__(self, table: reading.Table, cause: Cause) -> None:
-        super().__init__(str(table.refuse(EXPLANATIONS[cause], _STEPS[cause])))
-        self.cause = cause
 
 
 @dataclasses.dataclass(frozen=True)
@@ -159,7 +125,7 @@ def divide(
     """
     _check_columns(table, schema, settings)
     if schema.split and not schema.seen and not table.limits.is_private:
-        _check_gap_codes(table, schema, settings)
+        _compare_with_model(table, schema, settings)
     divider = _Divider(schema, settings, to_features, sends_products)
     try:
         return divider.divide(table, seed)
@@ -255,7 +221,7 @@ class _Divider:
     def _check_labels(self, table: reading.Table) -> None:
         """Raise StaysOut unless the labels of all these rows may enter a sum."""
         if not self.schema.classes:
-            check_numeric_labels(table, self.schema.targets(table))
+            blending.check_numeric_labels(table, self.schema.targets(table))
             return
         if not table.persons.are_enough:
             raise StaysOut(table, Cause.TOO_FEW_PERSONS)
@@ -298,45 +264,6 @@ class _Divider:
         return bool(examples.persons.find_set_apart(np.column_stack([examples.features, labels])).any())
 
 
-def check_numeric_labels(table: reading.Table, labels: Floats) -> None:
-    """Raise StaysOut unless the labels of a regression may enter a sum. labels: finite."""
-    if not table.persons.are_enough:
-        raise StaysOut(table, Cause.TOO_FEW_PERSONS)
-    if table.persons.find_exposed(labels, table.find_rewritten(table.label)).any():
-        raise StaysOut(table, Cause.EXTREME_LABEL)
-
-
-def release_numbers(table: reading.Table, name: str, values: Floats) -> Floats:
-    """Return the numbers of a column whose mean and variance may leave. values: NaN for a missing value."""
-    is_filled = ~np.isnan(values)
-    values = values[is_filled]
-    sources = _blend_numbers(values, table.persons[is_filled], table.find_rewritten(name)[is_filled])
-    return np.asarray(values[sources[sources != GAP]])
-
-
-def _blend_numbers(values: Floats, persons: Persons, is_rewritten: Flags) -> Indices:
-    """Return for each row the row whose number it gets, or GAP. values: NaN for a missing value."""
-    all_rows, is_gap = np.arange(len(values)), np.isnan(values)
-    sources = np.where(is_gap, GAP, all_rows)
-    is_changed = is_gap & persons[is_gap].are_few
-    # Each pass gives the exposed rows the usual value. That can expose others.
-    while True:
-        is_kept = ~is_gap & ~is_changed
-        if not persons[is_kept].are_enough:
-            break
-        # The usual value must be one that remains, or else a rare one would spread.
-        sources[is_changed] = all_rows[is_kept][persons[is_kept].find_middle(values[is_kept])]
-        is_filled = sources != GAP
-        used_rows = sources[is_filled]
-        is_exposed = persons[is_filled].find_exposed(values[used_rows], is_rewritten[used_rows])
-        if not is_exposed.any():
-            return sources
-        if is_changed[used_rows[is_exposed]].all():
-            break
-        is_changed[used_rows[is_exposed]] = True
-    return np.full(len(values), GAP)
-
-
 def _blend_categories(places: Indices, persons: Persons) -> Indices:
     """Return for each row the row whose category it gets, or GAP. places: GAP for a missing value."""
     is_gap = (places == GAP) | persons.find_rare(places)
@@ -361,7 +288,7 @@ def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.T
         else:
             values = schema.numbers_in(table, name)
             is_gap = np.isnan(values)
-            sources = _blend_numbers(values, table.persons, table.find_rewritten(name))
+            sources = blending.blend_numbers(values, table.persons, table.find_rewritten(name))
         unchanged_sources = np.where(is_gap, GAP, np.arange(len(table)))
         if (sources != unchanged_sources).any():
             columns[name] = column[sources].with_value(sources == GAP, None)
@@ -381,17 +308,12 @@ def _check_columns(table: reading.Table, schema: Schema, settings: Settings) -> 
     table.check_label(is_class=bool(schema.classes))
 
 
-def _check_gap_codes(table: reading.Table, schema: Schema, settings: Settings) -> None:
-    """Refuse what the hub would have refused if it had summaries."""
-    codes = {}
-    for name in (schema.label, *schema.numbers):
-        is_class = name == schema.label and schema.classes
-        numbers = table[name].numbers if is_class else schema.numbers_in(table, name)
-        is_accepted = name in settings.numbers or (is_class and settings.classes)
-        if not is_accepted and (code := gap_codes.find(numbers, table.persons)):
-            codes[name] = code
-    if codes:
-        raise Withheld(gap_codes.describe(codes, settings))
+def _compare_with_model(table: reading.Table, schema: Schema, settings: Settings) -> None:
+    """Refuse what the hub would have refused if it had summaries. Raises: Disagreement."""
+    disagreements = model_check.examine(table, schema, settings)
+    if not schema.censored:  # the training is from 0.13.0, which looked only for codes
+        disagreements = findings.Findings(settings, codes=disagreements.codes)
+    disagreements.refuse()
 
 
 def _find_latest(starts: Indices, fraction: float, persons: Persons) -> Flags:

@@ -18,8 +18,8 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, BinaryIO, Final, cast
 
+from federation.analytics.reader import censored, json_lines, notation, statistics_files
 from federation.analytics.reader import codebooks as codebook_files
-from federation.analytics.reader import json_lines, notation, statistics_files
 from federation.apps import owner_settings
 from federation.apps.errors import ShareableValueError
 
@@ -50,6 +50,17 @@ _COMPARED_ROWS: Final = 50
 
 class Unreadable(ShareableValueError):
     """A file is not a table. The text is a sentence with the next step. It leaves, so it quotes no cell."""
+
+
+class ContinuedSheet(Unreadable):
+    """The rows of a workbook continue on another sheet. header: the names that both sheets have."""
+
+    def __init__(self, title: str, header: Sequence[str]) -> None:
+        super().__init__(
+            f"{title} has several visible sheets with the same columns, and Hanse reads only one; hide all "
+            "sheets but one, or save each sheet as a file of its own"
+        )
+        self.header = header
 
 
 @dataclasses.dataclass(frozen=True)
@@ -318,13 +329,18 @@ def _time_texts(column: Any, types: Any) -> list[str]:
 
 @dataclasses.dataclass(frozen=True)
 class _Sheet:
-    """The sheet of a workbook that is read. typed: the positions of the columns with numbers."""
+    """The sheet of a workbook that is read.
+
+    typed: the positions of the columns with numbers.
+    other_headers: the names in each of the first rows of the other visible sheets, if a row follows it.
+    """
 
     name: str
     rows: list[Row]
     other_sheets: int
     typed: frozenset[int]
     codebooks: Mapping[int, Mapping[str, float]]
+    other_headers: Sequence[frozenset[str]]
 
 
 def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
@@ -336,6 +352,9 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
         raise Unreadable(
             f"{title} has no row with the names of its columns above the data in its largest sheet; add one"
         )
+    is_private = owner_settings.get_published().get(owner_settings.PRIVATE) is True
+    if _to_keys(sample[index][1]) in sheet.other_headers and not is_private:
+        raise ContinuedSheet(title, _names(sample[index][1][: _width(sample[index][1])]))
     other_sheets = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
     # With a semicolon as the separator, the text 1.250 alone does not show its decimal mark.
     start = Layout(title, WORKBOOK, ";", typed=sheet.typed)
@@ -354,6 +373,10 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
     )
 
 
+def _to_keys(row: Iterable[object]) -> frozenset[str]:
+    return frozenset(notation.key(_cell_text(cell)) for cell in row) - {""}
+
+
 def _sheet(path: Path, title: str) -> _Sheet:
     status = path.stat()
     return _largest_sheet(path, title, (status.st_mtime_ns, status.st_size))
@@ -362,11 +385,12 @@ def _sheet(path: Path, title: str) -> _Sheet:
 @functools.lru_cache(maxsize=1)  # a table is read several times
 def _largest_sheet(path: Path, title: str, _version: tuple[int, int]) -> _Sheet:
     codebooks: Mapping[int, Mapping[str, float]] = {}
+    headers: list[frozenset[str]] = []
     if path.suffix.lower() in statistics_files.READERS:
         content = _read_statistics(path, title)
         name, cells, other_sheets, codebooks = "", list(enumerate(content.rows)), 0, content.codebooks
     else:
-        name, cells, other_sheets = _cells(path, title)
+        name, cells, other_sheets, headers = _cells(path, title)
     rows = [(line, [_cell_text(cell) for cell in row]) for line, row in cells]
     typed = {at for _, row in cells for at, cell in enumerate(row) if type(cell) in (int, float)}
     for line, row in cells:
@@ -377,11 +401,13 @@ def _largest_sheet(path: Path, title: str, _version: tuple[int, int]) -> _Sheet:
                     f"{title}, row {line}, column {position + 1} of the table: a text such as 1,250 or 1.250 "
                     "may be 1250 or 1.25; store the cell as a number"
                 )
-    return _Sheet(name, [row for row in rows if any(row[1])], other_sheets, frozenset(typed), codebooks)
+    return _Sheet(
+        name, [row for row in rows if any(row[1])], other_sheets, frozenset(typed), codebooks, headers
+    )
 
 
-def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], int]:
-    """Return the name and the filled rows of the largest visible sheet, and how many others have cells."""
+def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], int, list[frozenset[str]]]:
+    """Return the largest visible sheet's name and filled rows, and what `_Sheet` has of the others."""
     try:
         import python_calamine
     except ImportError:
@@ -396,12 +422,15 @@ def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], in
                 "table as CSV or Parquet"
             )
         with path.open("rb") as stream, python_calamine.CalamineWorkbook.from_filelike(stream) as workbook:
-            sizes, largest = [], None
+            sizes, largest, headers = [], None, {}
             for about in workbook.sheets_metadata:
                 if about.typ == python_calamine.SheetTypeEnum.WorkSheet:
                     sheet = workbook.get_sheet_by_name(about.name)
                     is_visible = about.visible == python_calamine.SheetVisibleEnum.Visible
                     sizes.append(size := sheet.height * sheet.width)
+                    if is_visible and size:
+                        top_rows = filter(None, map(_to_keys, sheet.to_python(nrows=_COMPARED_ROWS)))
+                        headers[about.name] = list(top_rows)[:-1]
                     if is_visible and size > (largest.height * largest.width if largest else 0):
                         largest = sheet
             if largest is None:
@@ -409,7 +438,8 @@ def _cells(path: Path, title: str) -> tuple[str, list[tuple[int, list[Any]]], in
             top = largest.start[0] if largest.start else 0
             rows = enumerate(largest.to_python(), start=top + 1)
             filled = [(line, row) for line, row in rows if any(cell != "" for cell in row)]
-            return largest.name, filled, sum(map(bool, sizes)) - 1
+            others = [header for name in headers.keys() - {largest.name} for header in headers[name]]
+            return largest.name, filled, sum(map(bool, sizes)) - 1, others
     except (Unreadable, PermissionError, KeyboardInterrupt, SystemExit, MemoryError):
         raise
     except BaseException:  # Rust's PanicException is no Exception. The library's texts may quote a cell.
@@ -645,7 +675,7 @@ def _has_units(first: Sequence[str], data_rows: Sequence[Sequence[str]]) -> bool
         for place in range(len(first))
         if 2 * sum(place < len(row) and _is_number(row[place]) for row in data_rows) > len(data_rows)
     }
-    if not numeric or any(_is_number(first[place]) for place in numeric):
+    if not numeric or any(_is_number(first[place]) or censored.find_limit(first[place]) for place in numeric):
         return False
     filled = {place for place, cell in enumerate(first) if cell.lower() not in notation.NOT_MEASURED}
     if not filled:

@@ -31,6 +31,7 @@ MIXED_ZONES: Final = "times without a UTC offset are ordered as if they were in 
 _LONGEST_CHARACTERS: Final = 60
 _USUAL_YEARS: Final = range(1900, 2101)
 _DAY_SECONDS: Final = 86400
+_SAMPLED_TEXTS: Final = 200
 _EPOCH: Final = dt.datetime.fromisoformat("1970-01-01")
 _WEEKDAY: Final = re.compile(r"^(Mon|Tue|Wed|Thu|Fri|Sat|Sun), ", re.IGNORECASE)
 _BASIC_FORMAT: Final = re.compile(r"(\d{4})(\d\d)(\d\d)[T ](\d\d):?(\d\d)(?::?(\d\d))?(?!\d)", re.IGNORECASE)
@@ -118,6 +119,18 @@ def read_clock_days(text: str) -> float:
     parts = _divide(text)
     clock = _read_clock(parts.clock)
     return math.nan if clock is None else (clock - _EPOCH) / dt.timedelta(days=1) + parts.days_later
+
+
+def has_dates(column: cells.Column) -> bool:
+    """Whether most of a column's filled cells are dates, perhaps with two meanings."""
+    counts = column.text_counts
+    if 2 * counts.total() <= (~column.is_gap).sum():
+        return False
+    sample = sorted(counts)[:: len(counts) // _SAMPLED_TEXTS + 1]
+    dates = [
+        text for text in sample if dates_and_units.may_be_date(text) or not math.isnan(read_clock_days(text))
+    ]
+    return 2 * len(dates) > len(sample)
 
 
 def make_plain(text: str, spelling: dates_and_units.Spelling) -> str:

@@ -11,7 +11,7 @@ from federation.analytics import reading
 from federation.analytics.disclosure import studies
 from federation.analytics.disclosure.studies import Reason, Refusal
 from federation.analytics.formula_language import expressions, values
-from federation.analytics.reader import cells, dates_and_units
+from federation.analytics.reader import cells, censored, dates_and_units
 from federation.analytics.reader.cells import Flags, Floats
 from federation.analytics.studies import plans
 
@@ -47,6 +47,9 @@ class Cohort:
         for name, expression in plan.derived:
             self._add(name, expression, name)
         for factor in plan.factors:
+            is_measured = not factor.is_category and factor.column != plan.group
+            if is_measured and censored.are_among_numbers(self.table[factor.column]):
+                raise Refusal(Reason.WORDS, factor.label)  # >300 is neither a level nor a missing value
             self._add(factor.column, factor.expression, factor.label)
 
         # 2. The rows.

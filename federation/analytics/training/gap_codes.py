@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 import numpy as np
@@ -21,6 +21,7 @@ from federation.api import sentences
 _USUAL_CODE: Final = re.compile(r"-?9+(\.9+)?|-?9+[678]|-?77+|-?88+|-1")
 _MOST_NEIGHBORS: Final = 3
 """Surveys have several codes side by side, such as 997, 998 and 999."""
+_MOST_CODES: Final = 2 * _MOST_NEIGHBORS
 _MOST_LEVELS: Final = 10
 """So few different values are doses or grades, between which any distance is normal."""
 _FAR_SPREADS: Final = 3
@@ -44,6 +45,15 @@ def find(numbers: cells.Floats, persons: Persons) -> float | None:
             if is_far and persons[numbers == code].are_enough:
                 return code
     return None
+
+
+def find_all(numbers: cells.Floats, persons: Persons) -> list[float]:
+    """Return each code that `find` would report once the earlier ones are listed in `gaps`."""
+    codes: list[float] = []
+    while len(codes) < _MOST_CODES and (code := find(numbers, persons)) is not None:
+        codes.append(code)
+        numbers = np.where(numbers == code, np.nan, numbers)
+    return codes
 
 
 def _is_far(group: cells.Floats, code: float, others: cells.Floats, counts: cells.Indices) -> bool:
@@ -71,16 +81,23 @@ def _is_far(group: cells.Floats, code: float, others: cells.Floats, counts: cell
     return bool(distance > _FAR_EXTENTS * max(extent, 2 * abs(others[0] - median)))
 
 
-def describe(codes: Mapping[str, float], settings: table_settings.Settings) -> str:
+def describe(codes: Mapping[str, float | Sequence[float]], settings: table_settings.Settings) -> str:
     """Return why a training stops, with both lines that let it continue. codes: by column."""
-    texts = {name: cells.category(code) for name, code in codes.items()}
-    findings = sentences.listed([f"{text} in {name}" for name, text in texts.items()], 3)
+    pairs = _list_pairs(codes)
     entries = [(name, old) for name, old, new in settings.replacements if not new]
-    for name, text in texts.items():
-        is_everywhere = codes[name] < -1 and list(texts.values()).count(text) > 2
-        entries.append((table_settings.ALL_COLUMNS if is_everywhere else name, text))
+    for name, code in pairs:
+        is_everywhere = code < -1 and sum(other == code for _, other in pairs) > 2
+        entries.append((table_settings.ALL_COLUMNS if is_everywhere else name, cells.category(code)))
     gaps = json.dumps(table_settings.list_gaps(dict.fromkeys(entries)), ensure_ascii=False)
-    return (
-        f"{findings} may stand for a missing value, because it is common and far from the other values; set "
-        f"`gaps: {gaps}` in training.yaml, or {table_settings.advise_numbers(codes, settings)} if it is real"
-    )
+    numbers = table_settings.advise("numbers", [*settings.numbers, *codes])
+    return f"{describe_cause(codes)}; set `gaps: {gaps}` in training.yaml, or {numbers} if it is real"
+
+
+def describe_cause(codes: Mapping[str, float | Sequence[float]]) -> str:
+    findings = sentences.listed([f"{cells.category(code)} in {name}" for name, code in _list_pairs(codes)], 3)
+    return f"{findings} may stand for a missing value, because it is common and far from the other values"
+
+
+def _list_pairs(codes: Mapping[str, float | Sequence[float]]) -> list[tuple[str, float]]:
+    """A study passes one code for each column."""
+    return [(name, float(code)) for name in codes for code in np.atleast_1d(codes[name])]

@@ -163,13 +163,18 @@ def pooled_classes(
     recalls = {int(place): float(hits[place] / actual[place]) for place in present}
     if len(classes) <= MATRIX_CLASSES:
         metrics |= {name: sum(round(record[name]) for record in records) for name in names}
-    metrics |= {f"recall/{_escaped(classes[place])}": recall for place, recall in recalls.items()}
+    metrics |= {name_recall(classes[place]): recall for place, recall in recalls.items()}
     metrics["accuracy"] = float(hits.sum() / actual.sum())
     metrics["recall"] = float(np.mean(list(recalls.values())))
     metrics["f1"] = float(np.mean(2 * hits[present] / (actual + predicted)[present]))
     if positive is not None and len(classes) == len(present) == 2:
         metrics |= {"sensitivity": recalls[positive], "specificity": recalls[1 - positive]}
     return metrics
+
+
+def name_recall(class_name: str) -> str:
+    """Return the metric that `pooled` has for each class with held-out rows."""
+    return f"recall/{_escaped(class_name)}"
 
 
 def _to_margins(confusion: Integers) -> Integers:

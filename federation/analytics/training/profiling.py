@@ -17,12 +17,16 @@ from federation.analytics import reading
 from federation.analytics.disclosure.limits import TooFewPersons
 from federation.analytics.reader import notation
 from federation.analytics.settings import Settings
-from federation.analytics.training import schema_inference, summaries
-from federation.analytics.training.schema import HeldOut, Schema
+from federation.analytics.training import model_check, schema_inference, summaries
+from federation.analytics.training.findings import Findings
+from federation.analytics.training.schema import READS_LIMITS, REFUSES_LIMITS, HeldOut, Schema
 from federation.api import sentences
 from federation.apps.errors import NoResult
 from federation.system import releases
 from federation.system.version import VERSION
+
+_SPLITS, _CHECKS = (0, 13), (0, 14)
+"""The versions since which a model records its split, and since which each edge checks its table."""
 
 SUMS = "sums"
 """The record of a reply whose arrays the hub adds up. Masks let only the sum over all edges be read."""
@@ -38,6 +42,7 @@ class Profile:
     inferred: schema_inference.InferredSchema
     summaries: Mapping[str, summaries.Summary] = dataclasses.field(default_factory=dict)
     silent_edges: tuple[str, ...] = ()
+    settings: Settings = dataclasses.field(default_factory=Settings)
 
     @property
     def agreement(self) -> schema_inference.InferredSchema:
@@ -45,7 +50,15 @@ class Profile:
         return self.inferred
 
     def continue_from(self, stored: Schema) -> Schema:
-        """Return a stored model's schema, with the missing values and signs that this training adds."""
+        """Return a stored model's schema, with the missing values and signs that this training adds.
+
+        Raises: NoResult if an edge's table does not fit the model, unless an earlier version has trained it.
+        """
+        if stored.censored:
+            findings = Findings(self.settings, stored.label)
+            for edge, summary in self.summaries.items():
+                model_check.compare(findings, stored, edge, summary)
+            findings.refuse()
         if stored.seen is None or (added := self.inferred.schema.seen) is None:
             return stored.model_copy(update={"seen": None})
         seen = stored.seen.model_copy(deep=True)
@@ -83,6 +96,12 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
 
     Raises: NoResult.
     """
+    has_older_edge = _read_version(grid, "oldest_client_version") < _CHECKS
+    if settings.has_no_person and has_older_edge and not settings.asks_time:
+        raise NoResult(
+            "an edge on Hanse 0.13.0 cannot read `person: none` in a project of that version; remove it from "
+            "training.yaml, and list the columns that repeat in categories or ignore"
+        )
     if columns_file.exists():
         schema = Schema.parse(columns_file.read_bytes()).without_training()
         hidden = {*settings.ignore, settings.person}
@@ -96,9 +115,8 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
         if schema.numbers.pop(settings.time, None) or schema.texts.pop(settings.time, None):
             remarks[settings.time] = ["it only orders the rows"]
         check(schema, settings, columns_file.name)
-        if _is_current(grid, "first_version") and _is_current(grid, "oldest_client_version"):
-            schema = schema.with_split(settings)
-        return Profile(schema_inference.InferredSchema(schema, remarks))
+        schema = _fit_to_versions(schema.with_split(settings), grid, settings)
+        return Profile(schema_inference.InferredSchema(schema, remarks), settings=settings)
     names, by_edge, refusals = edge_names(grid), {}, []
     for reply in grid.send_and_receive([Message(RecordDict(), node, "query") for node in names]):
         if reply.has_content() and (record := reply.content.config_records.get("summary")):
@@ -111,18 +129,44 @@ def ask(grid: Grid, settings: Settings, columns_file: Path) -> Profile:
         raise NoResult("no edge has described its table; if their owners forbid it, add app/columns.json")
     by_edge = dict(sorted(by_edge.items()))
     silent_edges = tuple(sorted({*names.values()} - {*by_edge}))
-    is_new_training = _is_current(grid, "first_version")
-    inferred = schema_inference.infer(by_edge, settings, only_warns=not is_new_training)
-    if not is_new_training or not _is_current(grid, "oldest_client_version"):
-        inferred.schema = inferred.schema.without_training()
-    elif silent_edges:
+    only_warns = _read_version(grid, "first_version") < _CHECKS
+    inferred = schema_inference.infer(
+        by_edge,
+        settings,
+        only_warns=only_warns,
+        asks=not _has_stored_split(grid),
+        has_older_edge=has_older_edge,
+    )
+    if silent_edges:
         inferred.schema.seen = None
-    return Profile(inferred, by_edge, silent_edges)
+    parts = [part for summary in by_edge.values() for part in summary.columns.values()]
+    needs_checks = bool(silent_edges or inferred.schema.sample) or any(part.censored for part in parts)
+    inferred.schema = _fit_to_versions(inferred.schema, grid, settings, needs_checks=needs_checks)
+    return Profile(inferred, by_edge, silent_edges, settings)
 
 
-def _is_current(grid: Grid, attribute: str) -> bool:
-    """Whether a version that Hanse's grid knows is newer than 0.12.0. Any other grid runs only this one."""
-    return releases.read_minor(getattr(grid, attribute, VERSION)) >= (0, 13)
+def _has_stored_split(grid: Grid) -> bool:
+    """Whether the training has spec.model.from, whose split answers the `questions`."""
+    return bool(getattr(grid, "has_first_model", False))
+
+
+def _fit_to_versions(schema: Schema, grid: Grid, settings: Settings, *, needs_checks: bool = True) -> Schema:
+    """Return the schema with the keys that the training has begun with, and that all its edges can read.
+
+    needs_checks: False if the hub has checked all tables, and none has a cell such as >300. An older project
+        then keeps the keys of 0.13.0, so that an edge on that version can join later.
+    """
+    first, oldest = (_read_version(grid, name) for name in ("first_version", "oldest_client_version"))
+    if min(first, oldest) < _SPLITS:
+        schema = schema.without_training()
+    if first >= _CHECKS and (settings.asks_time or (oldest >= _CHECKS and needs_checks)):
+        return schema.model_copy(update={"censored": READS_LIMITS if oldest >= _CHECKS else REFUSES_LIMITS})
+    return schema.model_copy(update={"censored": None, "sample": None})
+
+
+def _read_version(grid: Grid, attribute: str) -> tuple[int, int]:
+    """Return a version that Hanse's grid knows. Any other grid runs only this one."""
+    return releases.read_minor(getattr(grid, attribute, VERSION))
 
 
 def check(schema: Schema, settings: Settings, origin: str) -> None:

@@ -11,6 +11,8 @@
 
 A model also records its training in `split` and `seen`. A model that lacks them is from 0.12.0, or was
 trained with an edge on that version, which refuses unknown keys. It keeps its split and its answers.
+
+`sample` and `censored` are from 0.14.0. An edge on 0.13.0 refuses them too, unless its project is newer.
 """
 
 from __future__ import annotations
@@ -20,7 +22,7 @@ import functools
 import json
 import math
 from collections.abc import Sequence
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import numpy as np
 import numpy.typing as npt
@@ -28,11 +30,14 @@ import pydantic
 
 from federation.analytics import reading
 from federation.analytics import settings as table_settings
-from federation.analytics.reader import cells, dates_and_units, times
+from federation.analytics.reader import cells, censored, dates_and_units, times
 from federation.analytics.training import tasks
 from federation.apps.errors import NoResult, ShareableValueError
 
 DAY_ZERO: Final = dt.datetime.fromisoformat("1970-01-01")
+READS_LIMITS: Final = "read"
+REFUSES_LIMITS: Final = "stop"
+"""The values of `Schema.censored`. They are equally long, because a rule may bound the model's bytes."""
 
 _POSITIVE: Final = {
     "case",
@@ -92,7 +97,21 @@ class SeenCells(pydantic.BaseModel, extra="forbid"):
     signs: dict[str, str] = {}
 
 
+class Sample(pydantic.BaseModel, extra="forbid"):
+    """What `model_check` must know about the tables from which the columns were found.
+
+    Attributes:
+        scales: By column, the mean and spread of each edge that is far from those of all edges together.
+        units: By column, the signs such as $ that its cells had, or what the row of units said.
+    """
+
+    scales: dict[_Name, list[_Scale]] = {}
+    units: dict[_Name, list[str]] = {}
+
+
 class Schema(pydantic.BaseModel):
+    """censored: whether a cell such as >300 counts as its limit. It also makes edges check their tables."""
+
     model_config = pydantic.ConfigDict(extra="forbid", allow_inf_nan=False, coerce_numbers_to_str=True)
 
     label: _Name
@@ -107,6 +126,8 @@ class Schema(pydantic.BaseModel):
     threshold: tuple[str, Annotated[float, pydantic.Field(gt=0, lt=1)]] | None = None
     split: HeldOut | None = None
     seen: SeenCells | None = None
+    sample: Sample | None = None
+    censored: Literal["read", "stop"] | None = None
 
     @classmethod
     def parse(cls, text: bytes | str) -> Schema:
@@ -126,11 +147,12 @@ class Schema(pydantic.BaseModel):
 
     def to_json(self) -> str:
         document = self.model_dump(exclude_defaults=True) | {"numbers": self.numbers, "texts": self.texts}
-        return json.dumps(document, indent=1)
+        # Without the blanks, a model with the new keys still fits a rule that was made for 0.13.0.
+        return json.dumps(document, indent=None if self.censored else 1)
 
     def without_training(self) -> Schema:
-        """Return only the columns, as columns.json has them and an edge on 0.12.0 reads them."""
-        return self.model_copy(update={"split": None, "seen": None})
+        """Return only the columns, as columns.json has them."""
+        return self.model_copy(update={"split": None, "seen": None, "censored": None})
 
     def with_split(self, settings: table_settings.Settings) -> Schema:
         split = HeldOut(lots=settings.held_out_lots, person=settings.person, time=settings.time)
@@ -173,6 +195,8 @@ class Schema(pydantic.BaseModel):
             return np.asarray(column.by_text(day, np.nan))
         if name in self.cycles:
             return np.asarray(column.by_text(times.read_clock_days, np.nan))
+        if self.censored == READS_LIMITS and name != self.label:
+            column = censored.read(column)
         if not column.texts:
             return column.numbers
         quantities = column.by_text(functools.partial(self.read_quantity, name), np.nan)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import itertools
 import math
 import statistics
 from collections.abc import Iterable, Mapping, Sequence
@@ -10,15 +11,17 @@ from typing import Any, Final
 
 from federation.analytics import settings as table_settings
 from federation.analytics.reader import cells, dates_and_units, notation
-from federation.analytics.training import gap_codes
+from federation.analytics.training import findings as all_findings
+from federation.analytics.training.findings import Findings
 from federation.analytics.training.summaries import ColumnSummary, Moments
 from federation.api import sentences
-from federation.apps.errors import NoResult
 
 FAR_SPREADS: Final = 4
 """An edge is far off if its mean is so many spreads from the usual one."""
 FAR_FACTOR: Final = 8
 """Or if its spread is so many times larger or smaller."""
+APART_SPREADS: Final = 10
+"""Means that are so many of the larger spread apart are in other units, as Celsius and Fahrenheit are."""
 _LEAST_ROWS: Final = 20
 """Fewer rows say little about a spread."""
 _CERTAIN_ERRORS: Final = 3
@@ -46,32 +49,35 @@ def pooled(all_parts: Iterable[Moments]) -> Moments:
     return Moments(count, mean, squares / count)
 
 
-def about_classes(
-    label: str,
-    by_edge: Mapping[str, Mapping[str, int]],
-    classes: Sequence[str],
-    allowed: Sequence[str],
-    withholding: Sequence[str] = (),
-) -> list[str]:
-    """Return warnings, or raise NoResult if an edge spells the label in another way.
+def check_classes(
+    findings: Findings, label: str, by_edge: Mapping[str, Mapping[str, int]], withholding: Sequence[str]
+) -> None:
+    """Add a finding if an edge spells the label in another way than the others, or than `classes` does.
 
-    allowed: the classes of the settings. withholding: the edges that have classes which they do not name.
+    withholding: the edges that have classes which they do not name.
     """
     categories = {edge: set(map(cells.category, names)) for edge, names in by_edge.items()}
-    example = f'map them in training.yaml, as in values: "{label}: 1=yes, 0=no"'
-    known = set(map(cells.category, allowed))
-    if strange := {
-        edge: _listed(names - known) for edge, names in categories.items() if allowed and names - known
-    }:
-        raise NoResult(f"{label} has {by_value(strange)}, which classes does not list; {example}")
-    if not allowed and _have_nothing_in_common(categories):
-        spelled = {edge: f"the classes {_listed(names)}" for edge, names in by_edge.items() if len(names) > 1}
-        raise NoResult(
-            f"{label} has {by_value(spelled)}; {example}, or list them in classes if they are all different"
-        )
-    if not allowed and _have_other_pairs(categories):
-        spelled = {edge: _listed(names) for edge, names in by_edge.items()}
-        return [f"{label} has {by_value(spelled)}. The model tells all these classes apart. {_MAP_THEM}"]
+    if known := findings.settings.classes:
+        listed = set(map(cells.category, known))
+        strange = {edge: _listed(names - listed) for edge, names in categories.items() if names - listed}
+        cause = f"has {by_value(strange)}, which classes does not list" if strange else ""
+    else:
+        complete = {edge: names for edge, names in categories.items() if edge not in withholding}
+        differ = _have_nothing_in_common(categories) or _have_other_pairs(complete) or _have_twins(categories)
+        spelled = {edge: f"the classes {_listed(names)}" for edge, names in by_edge.items()}
+        cause = f"has {by_value(spelled)}" if differ else ""
+        usual = statistics.mode(frozenset(names) for names in by_edge.values())
+        is_fullest = len(usual) == max(map(len, by_edge.values()))
+        known = tuple(usual) if is_fullest else max(map(tuple, by_edge.values()), key=len)
+    for names in by_edge.values() if cause else ():
+        findings.add_spelling(label, cause, all_findings.propose_mapping(names, known))
+
+
+def about_classes(
+    label: str, by_edge: Mapping[str, Mapping[str, int]], classes: Sequence[str], withholding: Sequence[str]
+) -> list[str]:
+    """Return warnings about the classes that an edge lacks."""
+    categories = {edge: set(map(cells.category, names)) for edge, names in by_edge.items()}
     lacking: dict[str, list[str]] = {}
     for edge, names in categories.items():
         if absent := [
@@ -123,60 +129,104 @@ def about_units(parts: Mapping[Any, ColumnSummary]) -> str:
 def check_numbers(
     columns: Mapping[str, Mapping[str, ColumnSummary]], settings: table_settings.Settings
 ) -> list[str]:
-    """Return the warnings about columns of numbers, each with its summaries by edge.
+    """Return the warnings about a study's columns of numbers, each with its summaries by edge.
 
     Raises:
         NoResult: A column has a code for a missing value or seems to be in several units, and `numbers` does
             not accept it.
     """
-    doubted = {name: parts for name, parts in columns.items() if name not in settings.numbers}
-    codes = {
-        name: part.gap_code for name, parts in doubted.items() for part in parts.values() if part.gap_code
-    }
-    if codes:
-        raise NoResult(gap_codes.describe(codes, settings))
-    for name, parts in doubted.items():
-        if problem := _about_scales(parts):
-            raise NoResult(
-                f"{name} seems to be in different units, because it is {problem}; convert it to one unit, or "
-                f"set {table_settings.advise_numbers([name], settings)} in training.yaml if it is right"
-            )
+    findings = Findings(settings)
+    for name, parts in columns.items():
+        if name not in settings.numbers:
+            findings.add_codes(name, (code for part in parts.values() for code in part.list_gap_codes()))
+            check_scales(findings, name, parts)
+    findings.refuse()
     warnings = []
     for name, parts in columns.items():
-        accepted = {edge: dataclasses.replace(part, gap_code=None) for edge, part in parts.items()}
-        warnings += about_numbers(name, accepted)
+        warnings += [*about_words(name, parts), *about_numbers(name, accept_codes(parts))]
     return warnings
 
 
-def _about_scales(parts: Mapping[str, ColumnSummary]) -> str:
-    """Return a clause if mean and spread both differ by FAR_FACTOR, as those of meters and centimeters do."""
+def accept_codes(parts: Mapping[str, ColumnSummary]) -> dict[str, ColumnSummary]:
+    return {edge: dataclasses.replace(part, gap_code=None) for edge, part in parts.items()}
+
+
+def check_scales(findings: Findings, name: str, parts: Mapping[str, ColumnSummary]) -> None:
+    """Add a finding if two edges seem to have other units. A code would explain that, so it comes first."""
     moments = {
-        edge: part.numbers
+        edge: numbers
         for edge, part in parts.items()
-        if part.numbers and part.numbers.count >= _LEAST_ROWS and _varies(part.numbers)
-        if not (part.is_whole and part.values <= 2)  # a flag has no unit, however rare it is at one edge
+        if (numbers := select_comparable(part)) and not (part.gap_code and name in findings.codes)
     }
     if len(moments) < 2:
-        return ""
+        return
     by_spread = sorted(moments, key=lambda edge: moments[edge].spread)
-    middle = by_spread[(len(by_spread) - 1) // 2]
-    for small, large in ((by_spread[0], middle), (middle, by_spread[-1])):
-        first, second = moments[small], moments[large]
-        if (
-            second.spread >= FAR_FACTOR * first.spread
-            and abs(second.mean) >= FAR_FACTOR * abs(first.mean)
-            and abs(second.mean - first.mean) > _CERTAIN_ERRORS * second.spread / math.sqrt(second.count)
-        ):
-            return by_value({small: _scale(first), large: _scale(second)})
-    return ""
+    by_mean = sorted(moments, key=lambda edge: moments[edge].mean)
+    middle = (len(moments) - 1) // 2
+    for order, differ in ((by_spread, _differ_by_factor), (by_mean, _are_apart)):
+        pairs = [(order[0], order[middle]), (order[middle], order[-1])]
+        if order is by_mean:
+            pairs.append((order[0], order[-1]))
+        for pair in pairs:
+            if differ(*(moments[edge] for edge in pair)):
+                findings.scales[name] = f"is {by_value({edge: format_scale(moments[edge]) for edge in pair})}"
+                return
+
+
+def select_comparable(part: ColumnSummary) -> Moments | None:
+    """Return the figures that show a unit. Neither a constant nor a flag has one, however rare it is."""
+    is_flag = part.is_whole and part.values <= 2
+    has_enough = part.numbers and part.numbers.count >= _LEAST_ROWS and _varies(part.numbers)
+    return part.numbers if has_enough and not is_flag else None
+
+
+def are_other_scales(first: Moments, second: Moments) -> bool:
+    return _differ_by_factor(first, second) or _differ_by_factor(second, first) or _are_apart(first, second)
+
+
+def _differ_by_factor(small: Moments, large: Moments) -> bool:
+    """Whether mean and spread both differ by FAR_FACTOR, as those of meters and centimeters do."""
+    return (
+        large.spread >= FAR_FACTOR * small.spread
+        and abs(large.mean) >= FAR_FACTOR * abs(small.mean)
+        and abs(large.mean - small.mean) > _CERTAIN_ERRORS * large.spread / math.sqrt(large.count)
+    )
+
+
+def _are_apart(first: Moments, second: Moments) -> bool:
+    return abs(first.mean - second.mean) > APART_SPREADS * max(first.spread, second.spread)
+
+
+def propose_numbers(part: ColumnSummary) -> dict[str, str]:
+    """Return the entries of `values` that make numbers of a column's texts."""
+    texts = [text for text in part.categories or () if notation.number(text) is None]
+    mapping = all_findings.propose_mapping(texts, ("0", "1"))
+    return mapping or {"TEXT": all_findings.UNKNOWN}
 
 
 def _varies(moments: Moments) -> bool:
     return moments.spread > CONSTANT_SPREAD * abs(moments.mean)
 
 
+def about_words(name: str, parts: Mapping[str, ColumnSummary], *, reads_limits: bool = False) -> list[str]:
+    """Return warnings about texts among numbers. reads_limits: a cell such as >300 counts as its limit."""
+    warnings = []
+    limits = {edge: part.censored for edge, part in parts.items() if part.censored and reads_limits}
+    if limits:
+        counts = by_value({edge: cells_at_edge.rows for edge, cells_at_edge in limits.items()})
+        warnings.append(f"{name} has cells such as >300 or <5, which count as their limits: {counts}.")
+    has_words = {edge: part.has_words for edge, part in parts.items()}
+    has_words |= {edge: cells_at_edge.has_other_words for edge, cells_at_edge in limits.items()}
+    if wordy := [edge for edge in parts if has_words[edge]]:
+        warnings.append(
+            f"{name} has cells that are not numbers at {_edges(wordy)}. They count as missing, unless you "
+            "map them with values in training.yaml."
+        )
+    return warnings
+
+
 def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
-    """Only warn. A training that began on 0.12.0 gets this in place of `check_numbers`."""
+    """Return warnings about codes, and about edges that are far off but need not be in another unit."""
     warnings = []
     codes = {edge: f"{part.gap_code:g}" for edge, part in parts.items() if part.gap_code is not None}
     if codes:
@@ -184,17 +234,12 @@ def about_numbers(name: str, parts: Mapping[str, ColumnSummary]) -> list[str]:
             f"{name} often has {by_value(codes)}, far from its other values. If that stands for a gap, set "
             f'`gaps: "{name}: {min(codes.values())}"` in training.yaml.'
         )
-    if wordy := [edge for edge, part in parts.items() if part.has_words]:
-        warnings.append(
-            f"{name} has cells that are not numbers at {_edges(wordy)}. They count as missing, unless you "
-            "map them with values in training.yaml."
-        )
     moments = {edge: part.numbers for edge, part in parts.items() if part.numbers and edge not in codes}
     if far := _far_off({edge: part for edge, part in moments.items() if part.count >= _LEAST_ROWS}):
         usual = pooled(part for edge, part in moments.items() if edge not in far)
         warnings.append(
-            f"{name} is {by_value({edge: _scale(moments[edge]) for edge in far})}, and {_scale(usual)} at "
-            "the other edges. Check its unit and its code for missing values."
+            f"{name} is {by_value({edge: format_scale(moments[edge]) for edge in far})}, and "
+            f"{format_scale(usual)} at the other edges. Check its unit and its code for missing values."
         )
     return warnings
 
@@ -229,7 +274,15 @@ def _have_other_pairs(values: Mapping[str, set[str]]) -> bool:
     return {len(texts) for texts in values.values()} == {2} and len(set().union(*values.values())) > 2
 
 
-def _scale(moments: Moments) -> str:
+def _have_twins(values: Mapping[str, set[str]]) -> bool:
+    """Whether two values such as y and yes occur, but never at the same edge."""
+    return any(
+        all_findings.are_alike(*pair) and not any(texts.issuperset(pair) for texts in values.values())
+        for pair in itertools.combinations(set().union(*values.values()), 2)
+    )
+
+
+def format_scale(moments: Moments) -> str:
     return f"{moments.mean:.4g} ± {moments.spread:.3g}"
 
 

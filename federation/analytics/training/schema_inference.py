@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import dataclasses
-import json
 import math
 import re
 from collections import Counter
@@ -12,9 +11,10 @@ from typing import Final
 
 from federation.analytics.disclosure import columns, personal_columns
 from federation.analytics.reader import cells, notation
-from federation.analytics.settings import Settings, listed
-from federation.analytics.training import gap_codes, schema_drift, summaries, tasks
-from federation.analytics.training.schema import Schema, SeenCells
+from federation.analytics.settings import Settings
+from federation.analytics.training import model_check, questions, schema_drift, summaries, tasks
+from federation.analytics.training.findings import Findings
+from federation.analytics.training.schema import READS_LIMITS, REFUSES_LIMITS, Schema, SeenCells
 from federation.analytics.training.summaries import ColumnSummary, Moments, Summary
 from federation.api import sentences
 from federation.apps.errors import NoResult
@@ -45,11 +45,20 @@ class InferredSchema:
     warnings: list[str] = dataclasses.field(default_factory=list)
 
 
-def infer(by_edge: Mapping[str, Summary], settings: Settings, *, only_warns: bool = False) -> InferredSchema:
+def infer(
+    by_edge: Mapping[str, Summary],
+    settings: Settings,
+    *,
+    only_warns: bool = False,
+    asks: bool = True,
+    has_older_edge: bool = False,
+) -> InferredSchema:
     """Choose the task and the columns.
 
     Args:
-        only_warns: Codes and units are no reason to stop, as for a training that began on 0.12.0.
+        only_warns: Edges that disagree are no reason to stop, as in a training that 0.13.0 began.
+        asks: False if a stored model's split answers the `questions`.
+        has_older_edge: An edge has Hanse 0.13.0, which cannot read cells such as >300.
 
     Raises:
         NoResult: No meaningful model follows from the summaries, or it would misread a column.
@@ -61,15 +70,26 @@ def infer(by_edge: Mapping[str, Summary], settings: Settings, *, only_warns: boo
     labels = {edge: summary.label for edge, summary in by_edge.items()}
     if len(set(labels.values())) > 1:
         raise NoResult(f"the last column is {schema_drift.by_value(labels)}; set label in training.yaml")
-    inferred = _with_task(min(labels.values()), by_edge, settings)
+    findings = Findings(settings, min(labels.values()))
+    inferred = _with_task(findings, by_edge)
     by_column = {
         name: {edge: summary.columns.get(name, ColumnSummary()) for edge, summary in by_edge.items()}
         for name in sorted({name for summary in by_edge.values() for name in summary.columns})
     }
     for name, parts in by_column.items():
-        inferred.remarks[name] = _add_column(inferred, name, parts, settings, only_warns=only_warns)
-    inferred.warnings += _check_numbers(inferred.schema, by_edge, by_column, settings, only_warns=only_warns)
-    if not settings.person and not any(summary.person for summary in by_edge.values()):
+        inferred.remarks[name] = _add_column(inferred, name, parts, findings, by_edge)
+    if not only_warns:
+        inferred.schema.censored = REFUSES_LIMITS if has_older_edge else READS_LIMITS
+        if asks:
+            knows_none = settings.asks_time or not has_older_edge
+            findings.questions = _find_questions(by_edge, by_column, settings).describe(knows_none=knows_none)
+        _check_edges(findings, inferred.schema, by_edge, by_column)
+        findings.refuse()
+    if not _are_random_parts(by_edge):
+        for name, numeric in _list_numeric(inferred.schema, by_edge, by_column).items():
+            unchecked = numeric if only_warns else schema_drift.accept_codes(numeric)
+            inferred.warnings += schema_drift.about_numbers(name, unchecked)
+    if not (settings.person or settings.has_no_person or any(summary.person for summary in by_edge.values())):
         ids = {name for summary in by_edge.values() for name in summary.repeated_ids}
         ids |= {name for name, parts in by_column.items() if _is_repeated_id(name, parts, settings)}
         inferred.warnings += map(about_repeated_id, sorted(ids))
@@ -86,25 +106,61 @@ def infer(by_edge: Mapping[str, Summary], settings: Settings, *, only_warns: boo
     return inferred
 
 
-def _check_numbers(
-    schema: Schema,
-    by_edge: Mapping[str, Summary],
-    by_column: Mapping[str, _Parts],
-    settings: Settings,
-    *,
-    only_warns: bool,
-) -> list[str]:
-    """Return the warnings about the label and the inputs that are numbers. Raises: NoResult."""
+def _find_questions(
+    by_edge: Mapping[str, Summary], by_column: Mapping[str, _Parts], settings: Settings
+) -> questions.Questions:
+    """Return the edges' questions, and those that only all edges together or an edge on 0.13.0 raise."""
+    asked = [summary.open_questions for summary in by_edge.values() if summary.open_questions]
+    persons = {notation.key(title): title for entry in asked for title in entry.persons}
+    times = {notation.key(title): title for entry in asked for title in entry.times}
+    unsure = {edge for edge, summary in by_edge.items() if not (summary.knows_persons or summary.person)}
+    for name in questions.list_undecided(by_column, "", settings):
+        parts = [part for edge, part in by_column[name].items() if edge in unsure]
+        rows = sum((Counter(part.categories) for part in parts if part.kind == "text"), Counter[str]())
+        texts = [text for text, count in summaries.spellings(rows).items() if count > 1]
+        has_many = len(texts) > columns.MOST_REPEATED and not columns.are_measurements(texts)
+        older = [part for edge, part in by_column[name].items() if edge in unsure and by_edge[edge].is_older]
+        is_open = not (settings.person or settings.has_no_person or name in settings.numbers)
+        if is_open and (has_many or (is_id(name, older) and is_repeated(older))):
+            persons.setdefault(name, _spell(name, by_edge))
+        has_dates = any(part.dates for part in by_column[name].values())
+        if settings.is_time_open and has_dates and not questions.is_birth(name):
+            times.setdefault(name, _spell(name, by_edge))
+    return questions.Questions(list(persons.values()), list(times.values()))
+
+
+def _spell(name: str, by_edge: Mapping[str, Summary]) -> str:
+    return next((summary.titles[name] for summary in by_edge.values() if name in summary.titles), name)
+
+
+def _are_random_parts(by_edge: Mapping[str, Summary]) -> bool:
+    return all(summary.is_random_part for summary in by_edge.values())
+
+
+def _list_numeric(
+    schema: Schema, by_edge: Mapping[str, Summary], by_column: Mapping[str, _Parts]
+) -> dict[str, _Parts]:
+    """Return the label and the inputs that are numbers."""
     numeric = {name: by_column[name] for name in schema.numbers}
-    if schema.target:
-        targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target}
-        numeric = {schema.label: targets, **numeric}
-    if only_warns:
-        return [text for name, parts in numeric.items() for text in schema_drift.about_numbers(name, parts)]
-    code = next(filter(None, (summary.class_code for summary in by_edge.values())), None)
-    if code and schema.classes and not settings.classes and schema.label not in settings.numbers:
-        raise NoResult(gap_codes.describe({schema.label: code}, settings))
-    return schema_drift.check_numbers(numeric, settings)
+    targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target}
+    return {schema.label: targets, **numeric} if schema.target else numeric
+
+
+def _check_edges(
+    findings: Findings, schema: Schema, by_edge: Mapping[str, Summary], by_column: Mapping[str, _Parts]
+) -> None:
+    """Compare the edges with each other, and then each with the model, as it would do itself."""
+    settings = findings.settings
+    for name, parts in _list_numeric(schema, by_edge, by_column).items():
+        if name not in settings.numbers:
+            title = _spell(name, by_edge)
+            findings.add_codes(title, (code for part in parts.values() for code in part.list_gap_codes()))
+            if not _are_random_parts(by_edge):
+                schema_drift.check_scales(findings, title, parts)
+    schema.sample = model_check.record_sample(schema, by_edge, settings)
+    titles = {name: _spell(name, by_edge) for name in (schema.label, *schema.inputs)}
+    for edge, summary in by_edge.items():
+        model_check.compare(findings, schema, edge, dataclasses.replace(summary, titles=titles))
 
 
 def _list_seen_cells(schema: Schema, by_column: Mapping[str, _Parts]) -> SeenCells:
@@ -128,7 +184,8 @@ def _list_seen_cells(schema: Schema, by_column: Mapping[str, _Parts]) -> SeenCel
     return seen
 
 
-def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -> InferredSchema:
+def _with_task(findings: Findings, by_edge: Mapping[str, Summary]) -> InferredSchema:
+    label, settings = findings.label, findings.settings
     classes = {edge: summary.classes for edge, summary in by_edge.items() if summary.classes is not None}
     targets = {edge: summary.target for edge, summary in by_edge.items() if summary.target is not None}
     withholding = [edge for edge, summary in by_edge.items() if summary.has_rare_label]
@@ -138,7 +195,9 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
             counts.update(edge_classes)
         rows = summaries.spellings(counts + Counter({name: 1 for name in settings.classes}))
         if 2 <= len(rows) <= tasks.MAXIMUM_CLASSES:
-            warnings = schema_drift.about_classes(label, classes, list(rows), settings.classes, withholding)
+            if settings.classes or not _are_random_parts(by_edge):
+                schema_drift.check_classes(findings, _spell(label, by_edge), classes, withholding)
+            warnings = schema_drift.about_classes(label, classes, list(rows), withholding)
             shares = [round(count / sum(rows.values()), 4) for count in rows.values()]
             return InferredSchema(Schema(label=label, classes=list(rows), shares=shares), warnings=warnings)
         if len(rows) < 2 and withholding:
@@ -153,9 +212,12 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
             )
     if len(targets) < len(by_edge):
         kinds = {edge: "numbers" if edge in targets else "text" for edge in by_edge}
-        raise NoResult(f"{label} has {schema_drift.by_value(kinds)}; correct it")
+        for edge in classes.keys() - targets.keys():
+            mapping = schema_drift.propose_numbers(ColumnSummary(categories=classes[edge]))
+            findings.add_spelling(_spell(label, by_edge), f"has {schema_drift.by_value(kinds)}", mapping)
+        findings.refuse()
     if problem := schema_drift.about_units(targets):
-        raise NoResult(f"{label} {problem}")
+        findings.units[_spell(label, by_edge)] = problem
     if not any(part.numbers for part in targets.values()):
         raise NoResult("no edge has enough persons to train on; add rows")
     units = {label: unit} if (unit := _unit(targets)) else {}
@@ -164,10 +226,10 @@ def _with_task(label: str, by_edge: Mapping[str, Summary], settings: Settings) -
 
 
 def _add_column(
-    inferred: InferredSchema, name: str, parts: _Parts, settings: Settings, *, only_warns: bool
+    inferred: InferredSchema, name: str, parts: _Parts, findings: Findings, by_edge: Mapping[str, Summary]
 ) -> list[str]:
     """Add a column to the schema if the model can use it. Return remarks about it."""
-    schema = inferred.schema
+    schema, settings = inferred.schema, findings.settings
     if name == settings.time:
         return _add_time_column(schema, name, parts)
     if name not in (*settings.categories, *settings.numbers):
@@ -180,15 +242,16 @@ def _add_column(
     if _has_levels(parts.values()):
         parts = {edge: dataclasses.replace(part, numbers=None, remarks=[]) for edge, part in parts.items()}
     elif problem := schema_drift.about_units(parts):
-        if not only_warns:
-            ignored = json.dumps(listed([*settings.ignore, name]), ensure_ascii=False)
-            raise NoResult(f"{name} {problem}, or set `ignore: {ignored}` in training.yaml")
+        findings.units[_spell(name, by_edge)] = problem
         inferred.warnings.append(f"{name} {problem}. The model does not use it.")
         return [f"it {problem}"]
     elif problems := [f"at {edge}, {part.problem}" for edge, part in parts.items() if part.problem]:
         return problems[:1]
-    kinds = {edge: kind for edge, part in parts.items() if (kind := _kind(part))}
+    kinds = {edge: part.kind for edge, part in parts.items() if part.kind}
+    kinds = kinds or {edge: "text" for edge, part in parts.items() if part.categories}
     if len(set(kinds.values())) > 1:
+        if not _are_random_parts(by_edge):
+            _refuse_kinds(findings, _spell(name, by_edge), parts, kinds)
         problem = (
             f"has {schema_drift.by_value(kinds)}; map its values, or list it in categories in training.yaml"
         )
@@ -217,7 +280,8 @@ def _add_column(
         )
         common = sorted(counts, key=lambda text: (-counts[text], text))[: summaries.MAXIMUM_CATEGORIES]
         schema.texts[name] = sorted(common, key=cells.category)
-        inferred.warnings += schema_drift.about_categories(name, parts)
+        if not _are_random_parts(by_edge):
+            inferred.warnings += schema_drift.about_categories(name, parts)
         if has_rare or len(counts) > len(common):
             remarks.add("rare ones may count as missing")
     lacking = sentences.listed(
@@ -238,8 +302,13 @@ def _add_time_column(schema: Schema, name: str, parts: _Parts) -> list[str]:
     return [f"it only orders the rows, because its times are numbers{where}, which show no weekday", *remarks]
 
 
-def _kind(part: ColumnSummary) -> str:
-    return "numbers" if part.numbers else "dates" if part.dates else "text" if part.categories else ""
+def _refuse_kinds(findings: Findings, title: str, parts: _Parts, kinds: Mapping[str, str]) -> None:
+    cause = f"has {schema_drift.by_value(kinds)}"
+    if "dates" in kinds.values():
+        findings.units[title] = f"{cause}; write all dates as 2024-02-01"
+        return
+    for edge in (edge for edge, kind in kinds.items() if kind == "text"):
+        findings.add_spelling(title, cause, schema_drift.propose_numbers(parts[edge]))
 
 
 def is_id(name: str, all_parts: Iterable[ColumnSummary]) -> bool:

@@ -30,14 +30,14 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.analytics import reading
-from federation.analytics.reader import cells, files, notation, times, whole_columns
+from federation.analytics.reader import cells, censored, files, notation, times, whole_columns
 from federation.analytics.settings import ALL_COLUMNS, Settings
-from federation.analytics.training.schema import Schema, SeenCells, day
+from federation.analytics.training.schema import READS_LIMITS, Schema, SeenCells, day
 from federation.api import sentences
 
 _SHOWN_CHARACTERS: Final = 40
-_UNMEASURED: Final = re.compile(r"none|[+-]?inf(inity)?|[<>≤≥]=? ?-?[\d.,]+( ?[^\d ]+)?", re.IGNORECASE)
-"""Texts that have no value and are no typo, such as a laboratory's `<2`."""
+_UNMEASURED: Final = re.compile(r"none|[+-]?inf(inity)?", re.IGNORECASE)
+"""Texts that have no value and are no typo."""
 
 
 @dataclasses.dataclass
@@ -230,6 +230,8 @@ class CellReader:
         schema = self._schema
         if cells.category(text) in self._categories.get(name, ()):
             return _Meaning(text)
+        if name in schema.numbers and (limit := censored.find_limit(text)):
+            return self._read_limit(whole, name, text, limit)
         try:
             plain = whole.make_plain(name, text) if name in self.measures else text
             number = schema.read_quantity(name, plain) if name in schema.numbers else math.nan
@@ -245,6 +247,16 @@ class CellReader:
             return read_word("number") if math.isnan(number) else _Meaning(number)
         days = day(plain) if name in schema.dates else times.read_clock_days(plain)
         return read_word("date") if math.isnan(days) else _Meaning(plain)
+
+    def _read_limit(self, whole: whole_columns.WholeColumns, name: str, text: str, limit: str) -> _Meaning:
+        """A model that has learned nothing about cells such as >300 must not score them as missing values."""
+        if self._schema.censored != READS_LIMITS or censored.is_unclear(text):
+            fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is a limit that this model cannot read"
+            return _Meaning(None, error=f"{fault}; replace it with a number")
+        if (number := notation.number(limit)) is None:
+            return self._read_text(whole, name, limit, refuses_words=True)
+        about_signs = self._read_number(whole, name, limit)
+        return about_signs if about_signs.error else _Meaning(number)
 
     def _read_word(self, name: str, text: str, kind: str, *, is_refused: bool) -> _Meaning:
         fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is not a {kind}"

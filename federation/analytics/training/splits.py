@@ -213,7 +213,7 @@ def find_starts_for_model(table: reading.Table, fraction: float) -> cells.Indice
     if label.count_categories() > 1 and belongs_to_persons(label, table.person_ids):
         raise Withheld(
             "the latest rows cannot be held out, because all persons begin together and each repeats one "
-            "label, which their earlier rows give away; remove time from training.yaml to hold out persons"
+            "label, which their earlier rows give away; set `time: none` in training.yaml to hold out persons"
         )
     return ranks
 

@@ -9,12 +9,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
+import numpy as np
+
 from federation.analytics import reading
-from federation.analytics.disclosure import training
+from federation.analytics.disclosure import blending, training
 from federation.analytics.reader import table_files
 from federation.analytics.settings import Settings
-from federation.analytics.training import profiling, schema_inference
-from federation.analytics.training.schema import Schema
+from federation.analytics.training import profiling, schema_drift, schema_inference
+from federation.analytics.training.schema import READS_LIMITS, Schema
 from federation.api import gate_terms, sentences
 from federation.api.text import untrusted_text
 from federation.models import data_use, withheld_data
@@ -73,6 +75,13 @@ def document(
             "its files and its other columns."
         )
     warnings = [*_warn_of_dates(schema, settings), *profile.inferred.warnings]
+    for name in schema.numbers:
+        parts = {
+            edge: summary.columns[name]
+            for edge, summary in profile.summaries.items()
+            if name in summary.columns
+        }
+        warnings += schema_drift.about_words(name, parts, reads_limits=schema.censored == READS_LIMITS)
     if not schema.split and not settings.person:
         warnings += map(schema_inference.about_repeated_id, recognized)
     texts = {"notes": notes, "warnings": warnings, "exhibits": []}
@@ -101,7 +110,7 @@ def _describe_validation(schema: Schema, settings: Settings, person: str) -> Ite
 
 def _warn_of_dates(schema: Schema, settings: Settings) -> Iterator[str]:
     """Apps of earlier releases have no setting `time`, so the advice is a new project."""
-    if settings.time or not schema.dates:
+    if settings.time or settings.has_no_time or not schema.dates:
         return
     names = list(schema.dates)
     subject = f"{sentences.listed(names, 3)} {'are dates' if names[1:] else 'is a date'}"
@@ -177,7 +186,7 @@ def explain_absence(causes: Iterable[training.Cause], edge_count: int) -> str:
             step = (
                 f"list the columns that nearly determine the label or each other in `ignore`, or else {step}"
             )
-    return f"{', or '.join(training.EXPLANATIONS[cause] for cause in different)}; to include all rows, {step}"
+    return f"{', or '.join(blending.EXPLANATIONS[cause] for cause in different)}; to include all rows, {step}"
 
 
 def warn_of_falling_loss(use: dict[str, Any], losses: Sequence[float]) -> None:
@@ -241,7 +250,10 @@ def for_log(table: reading.Table, schema: Schema) -> Iterator[str]:
         yield f"columns that the model does not use: {', '.join(others)}"
     if missing := [name for name in schema.inputs if name not in table.columns]:
         yield f"columns of the model that no table has, and that count as missing: {', '.join(missing)}"
-    if wordy := [name for name in schema.numbers if table[name].text_counts and name not in schema.units]:
+    plain = [name for name in schema.numbers if name not in schema.units]
+    if wordy := [
+        name for name in plain if np.isnan(schema.numbers_in(table, name)[~table[name].is_gap]).any()
+    ]:
         yield f"columns of numbers with texts, which count as missing: {', '.join(wordy)}"
 
 

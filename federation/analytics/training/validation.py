@@ -1,7 +1,7 @@
 """The settings `time`, `threshold`, `folds` and `fold` of the table templates. Pure.
 
-Nothing else reads these keys from a run config, and a template imports this module only if one of them is
-set. An app of an earlier release can therefore have a `threshold` with its own meaning.
+Nothing else reads these keys from a run config, and only the table templates import this module.
+An app of an earlier release can therefore have a `threshold` with its own meaning.
 
 The rest of the library finds the settings in `Settings`, and the threshold in the model's `Schema`.
 
@@ -27,10 +27,16 @@ from federation.models import app_metrics, operating_points
 MAXIMUM_FOLDS: Final = 100
 
 
+def read_answers(config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
+    """Return `read_settings` for a project that must say whether time matters. Raises: NoResult."""
+    return dataclasses.replace(read_settings(config, node_config), asks_time=True)
+
+
 def read_settings(config: Mapping[str, object], node_config: Mapping[str, object] | None = None) -> Settings:
     """Return what `Settings.of` does, together with the four settings. Raises: NoResult."""
     settings = Settings.of(config, node_config)
-    time = table_settings.name(str(config.get("time", "")).strip())
+    answer = str(config.get("time", "")).strip()
+    time = "" if table_settings.is_none(answer) else table_settings.name(answer)
     threshold, folds, fold = (_read_number(config, key) for key in ("threshold", "folds", "fold"))
     if not 0 <= threshold < 1:
         raise NoResult(f"threshold is {threshold:g}; set it to a probability between 0 and 1, such as 0.2")
@@ -40,6 +46,7 @@ def read_settings(config: Mapping[str, object], node_config: Mapping[str, object
     return dataclasses.replace(
         settings,
         time=time,
+        has_no_time=table_settings.is_none(answer),
         threshold=threshold,
         folds=int(folds),
         fold=int(fold),
@@ -67,7 +74,7 @@ def _check_time(time: str, settings: Settings, *, has_folds: bool) -> None:
     if has_folds:
         raise NoResult(
             "folds cannot be used with time, because all folds but the last would be predicted from later "
-            "rows; remove one of them from training.yaml"
+            "rows; remove folds from training.yaml, or set `time: none`"
         )
     for key, names in (("categories", settings.categories), ("numbers", settings.numbers)):
         if time in names:
@@ -104,6 +111,17 @@ def measure(
         predictions, targets, schema, division.clusters, reference, division.blocks
     )
     return center_r2(metrics, targets)
+
+
+def check_latest_classes(metrics: model_metrics.Metrics, schema: Schema, settings: Settings) -> None:
+    """Raise NoResult if the latest rows have only one of two classes. metrics: pooled over all edges."""
+    held_out = [name for name in schema.classes if model_metrics.name_recall(name) in metrics]
+    if settings.time and len(schema.classes) == 2 and len(held_out) == 1:
+        raise NoResult(
+            f'the model cannot be evaluated, because the latest rows by "{settings.time}" all have the '
+            f"{schema.label} {held_out[0]}, as when that date depends on the outcome; set time to a date "
+            f"that is known beforehand, or set `time: none` and list {settings.time} in ignore"
+        )
 
 
 def center_r2(metrics: model_metrics.Metrics, targets: Floats) -> model_metrics.Metrics:

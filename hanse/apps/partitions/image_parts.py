@@ -21,6 +21,7 @@ _FORMATS = "BMP, DICOM, GIF, JPEG, PNG, TIFF or WebP"
 MAX_FILES = 1_000_000
 _HELD_OUT = frozenset({"val", "valid", "validation", "test"})
 _VOLUME = re.compile(r".*\.(nii|nii\.gz|mha|mhd|nrrd|mgz)", re.IGNORECASE)
+_OTHER_FORMAT = re.compile(r".*\.(avif|cr2|dng|hei[cf]|j2k|jfif|jp2|jxl|ndpi|nef|p[bgp]m|svs)", re.IGNORECASE)
 _MASK_FOLDER = re.compile(
     r"(masks?|labels?|annotations?|segmentations?|ground.?truth|gt)(tr|ts)?", re.IGNORECASE
 )
@@ -106,6 +107,11 @@ def _refuse_other_tasks(folder: Path, images: Sequence[Path], other_files: Seque
         raise SimulationError(
             f"--partition {folder}: {min(volumes)} is a volume, such as NIfTI, and the template classifies "
             f"two-dimensional images; save slices as PNG, or {_OWN_APP}"
+        )
+    if unreadable := [path for path in other_files if path.parts[1:] and _OTHER_FORMAT.fullmatch(path.name)]:
+        raise SimulationError(
+            f"--partition {folder}: the template cannot read {len(unreadable):,} of the images, such as "
+            f"{min(unreadable)}; convert them to {_FORMATS}, or remove them"
         )
     if (mask := _find_mask(images)) is not None:
         raise SimulationError(

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import hashlib
 import os
 import tomllib
+from collections.abc import Iterable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -36,6 +38,7 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
     alpha: of the Dirichlet distribution; None for IID parts.
     for_template: the parts have the plain dates and units that a template reads.
     shuffle: the rows of each part have a random order. Recipes of 0.8.0 lack it, and keep the table's order.
+    parts: if they are random, their `digest_parts`. It shows whether the edges still have them.
     """
 
     source: str
@@ -48,10 +51,18 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
     time: str = ""
     for_template: bool = False
     shuffle: bool = False
+    parts: str = ""
+
+    @property
+    def are_random(self) -> bool:
+        """Whether chance has divided a template's table, so that its parts cannot differ in their units."""
+        return self.for_template and not self.by
 
     def describe(self) -> dict[str, Any]:
         """Return the settings that a run records."""
-        fields = self.model_dump(exclude={"for_template", "shuffle"}) | {"source": Path(self.source).name}
+        fields = self.model_dump(exclude={"for_template", "shuffle", "parts"}) | {
+            "source": Path(self.source).name
+        }
         if self.alpha is None and not self.by:
             fields["alpha"] = IID
         return {name: value for name, value in fields.items() if value not in (None, "")}
@@ -69,8 +80,19 @@ class Recipe(pydantic.BaseModel, frozen=True, extra="forbid"):
         return table_parts.Partition(source, scheme, reporter, for_template=self.for_template)
 
 
-def save(project: Path, source: Path, scheme: schemes.Scheme, *, for_template: bool) -> None:
-    """Write the recipe of a new project. Raises: OSError."""
+def digest_parts(places: Iterable[Path]) -> str:
+    """Return a digest of the files in the edges' directories, in whichever order. Raises: OSError."""
+    digests = []
+    for file in (path for place in places for path in place.rglob("[!.]*") if path.is_file()):
+        with file.open("rb") as stream:
+            digests.append(hashlib.file_digest(stream, "sha256").digest())
+    return hashlib.sha256(b"".join(sorted(digests))).hexdigest()
+
+
+def save(
+    project: Path, source: Path, scheme: schemes.Scheme, *, for_template: bool, places: Iterable[Path] = ()
+) -> None:
+    """Write the recipe of a new project. places: the directories with a table's parts. Raises: OSError."""
     from hanse.apps.partitions import schemes
 
     recipe = Recipe(
@@ -85,6 +107,8 @@ def save(project: Path, source: Path, scheme: schemes.Scheme, *, for_template: b
         for_template=for_template,
         shuffle=scheme.shuffle,
     )
+    if recipe.are_random and source.is_file():
+        recipe = recipe.model_copy(update={"parts": digest_parts(places)})
     (project / FILE).write_text(_HEADING + tomli_w.dumps(recipe.model_dump(exclude_defaults=True)), "utf-8")
 
 

@@ -19,6 +19,7 @@ from collections.abc import Mapping, Sequence
 import numpy as np
 import numpy.typing as npt
 
+from federation.analytics import settings
 from hanse.common.session.errors import SimulationError
 
 DEFAULT_EDGES = 3
@@ -50,6 +51,11 @@ class Scheme:
     """The column by which the rows are a series."""
     label_option: str = dataclasses.field(default="--label", compare=False)
     """The option with which the user has named the label."""
+
+    def without_none(self) -> Scheme:
+        """Return it without the answer `none`, which divides the rows as if the option were absent."""
+        person, time = ("" if settings.is_none(column) else column for column in (self.person, self.time))
+        return dataclasses.replace(self, person=person, time=time)
 
     def __post_init__(self) -> None:
         if self.by and self.dirichlet is not None:

@@ -15,7 +15,7 @@ import re
 import string
 import time
 import unicodedata
-from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 
 import numpy as np
@@ -35,9 +35,9 @@ from federation.analytics.reader import (
     table_formats,
     times,
 )
-from federation.analytics.training import schema_inference, splits, summaries, tasks
+from federation.analytics.training import questions, schema_inference, summaries, tasks
 from federation.api import sentences
-from hanse.apps.partitions import schemes, time_columns
+from hanse.apps.partitions import open_questions, schemes, time_columns
 from hanse.common.session.errors import SimulationError
 from hanse.common.session.reporter import Reporter
 
@@ -57,6 +57,7 @@ class Partition:
     """A table whose rows are assigned to edges.
 
     label, by, person, time: the columns, as `notation.name` writes them.
+    answers: what training.yaml gets for `person` and `time`: a column, `none`, or nothing.
     rows: their number at each edge, by its name.
     classes: with a Dirichlet distribution, the rows of each class at each edge.
     notes: sentences about what was left out or assumed.
@@ -67,7 +68,8 @@ class Partition:
     scheme: the given one with the columns that Hanse has chosen. A recipe of it gives the same parts.
 
     Args:
-        chooses: Which of `person` and `time` Hanse sets from the table, unless the scheme has them.
+        recognizes_person: A column such as patient_id becomes the person, unless the scheme has an answer.
+        asks: Raise OpenQuestions unless the scheme answers them. is_private: the edges will add noise.
 
     Raises: SimulationError, OSError.
     """
@@ -79,8 +81,15 @@ class Partition:
         reporter: Reporter,
         *,
         for_template: bool = False,
-        chooses: Collection[str] = (),
+        recognizes_person: bool = False,
+        asks: bool = False,
+        is_private: bool = False,
     ) -> None:
+        self.answers = {
+            key: settings.NONE for key in ("person", "time") if settings.is_none(getattr(scheme, key))
+        }
+        scheme = scheme.without_none()
+        may_choose_person = "person" not in self.answers
         if not path.is_file():
             raise SimulationError(
                 f"--partition {path}: no such file; pass a CSV, JSON Lines, Parquet or Excel file"
@@ -104,7 +113,11 @@ class Partition:
             if not self._content.rows:
                 raise SimulationError(f"--partition {path}: there is a header and no row")
             self._check_lengths()
-            recognized = self._recognize_person() if "person" in chooses and not self.person else ""
+            recognized = (
+                self._recognize_person()
+                if recognizes_person and may_choose_person and not self.person
+                else ""
+            )
             if recognized and not for_template:  # a study's sites each sum over their own persons
                 self.person, scheme = recognized, dataclasses.replace(scheme, person=recognized)
             self.scheme = scheme
@@ -129,7 +142,7 @@ class Partition:
         self.ignored, self.task, self.coefficients = [self.by] if self.by else [], "", 0
         self.header = self._layout.header
         # Machines that run side by side all begin at the same time, so none could be held out as a later one.
-        if self.by and scheme.edges and not self.person and not self.time:
+        if self.by and scheme.edges and may_choose_person and not self.person and not self.time:
             if len(values) >= _LEAST_PERSONS:
                 self.person = self.by
             elif for_template:
@@ -141,11 +154,21 @@ class Partition:
             self.notes.append(
                 f"person is set to {recognized}, because its values repeat and seem to identify people"
             )
-        if "time" in chooses and not self.time:
-            self._choose_time()
         self.notes += self._describe_times(scheme)
         if for_template:
-            self._examine()
+            table = self._read_table()
+            self._choose_task(table)
+            if asks:
+                self._ask(table, is_private=is_private)
+            self._examine_columns(table)
+        self.answers = {"person": self.person, "time": self.time} | self.answers
+
+    def count_persons(self) -> dict[str, int]:
+        """Return the number of persons at each edge, by its name. Without a person, each row is one."""
+        if not self.person:
+            return self.rows
+        ids = self._content.columns[self.header.index(self.person)].category_indices()
+        return {name: len(np.unique(ids[self._owners == edge])) for edge, name in enumerate(self.rows)}
 
     def write(self, directories: Sequence[Path]) -> None:
         """Write each edge's part, in the order of `rows`. Raises: SimulationError, OSError."""
@@ -175,20 +198,6 @@ class Partition:
         is_free = key and keys[key] not in (self.by, self.time, self.label if self._for_template else "")
         return keys[key] if is_free and columns[key].count_categories() >= _LEAST_PERSONS else ""
 
-    def _choose_time(self) -> None:
-        columns = dict(zip(self._layout.header, self._content.columns, strict=True))
-        if self.person and splits.belongs_to_persons(columns[self.label], columns[self.person]):
-            return
-        for name in (self.label, self.by, self.person):
-            columns.pop(name, None)
-        self.time = time_columns.choose(columns, self._owners)
-        if self.time:
-            self.scheme = dataclasses.replace(self.scheme, time=self.time)
-            self.notes.append(
-                f"time is set to {self.time}, because random held-out rows would flatter a model of later "
-                "ones; if the order does not matter, or to use folds, remove that line from training.yaml"
-            )
-
     def _describe_times(self, scheme: schemes.Scheme) -> list[str]:
         """Return notes about the column of --time, or else about columns that it could name."""
         columns = dict(zip(self._layout.header, self._content.columns, strict=True))
@@ -200,12 +209,12 @@ class Partition:
                 for_template=self._for_template,
                 has_whole_series=bool(scheme.by),
             )
-        if not (self._for_template or scheme.shuffle):
+        if not scheme.shuffle or "time" in self.answers:
             return []
         inputs = {
             name: cells for name, cells in columns.items() if name not in (self.label, self.by, self.person)
         }
-        return time_columns.suggest(inputs, for_template=self._for_template)
+        return time_columns.suggest(inputs)
 
     def _check_header(self) -> None:
         """Refuse a first line of numbers, which each part would get as its header.
@@ -268,30 +277,51 @@ class Partition:
             )
         return name
 
-    def _examine(self) -> None:
-        """Look at the whole table as a template will at its parts, which show less."""
+    def _read_table(self) -> reading.Table:
+        """Return the whole table as a template will see its parts, which show less."""
         named = settings.Settings(label=self.label.casefold(), person=self.person.casefold())
         table = reading.Table(named.label)
         table.columns = reading.columns_of(self._content, self._layout, named, table)
         if self._layout.kind != table_formats.PARQUET:
             self._settle_spellings(table.spellings)
-        labels = summaries.labels_of(table[named.label])
-        task = tasks.CLASSIFICATION if notation.is_concept_id(named.label) else labels.task
+        return table
+
+    def _ask(self, table: reading.Table, *, is_private: bool) -> None:
+        answered = settings.Settings(
+            person=self.person.casefold(),
+            time=self.time.casefold(),
+            ignore=(self.by.casefold(),),
+            has_no_person="person" in self.answers,
+            has_no_time="time" in self.answers,
+            asks_time=True,
+        )
+        if self.person == self.by and not self.scheme.person and questions.find(table, answered).times:
+            answered = dataclasses.replace(answered, person="")  # with a time, --by would not be the person
+        if is_private:  # its owners name the person themselves
+            table = dataclasses.replace(table, person=self._recognize_person())
+        if asked := questions.find(table, answered):
+            raise open_questions.OpenQuestions(asked, is_private=is_private)
+
+    def _choose_task(self, table: reading.Table) -> None:
+        labels = summaries.labels_of(table[table.label])
+        task = tasks.CLASSIFICATION if notation.is_concept_id(table.label) else labels.task
         check = labels.why_no_numbers if task == tasks.REGRESSION else labels.why_no_classes
         if problem := check(self.label):
             raise SimulationError(
                 f"--partition {self._path}: {problem}; fix it, or choose another column with --label"
             )
-        self.task, self.coefficients = task, 1
+        self.task = task
         if self.task == tasks.CLASSIFICATION and (about_gaps := table.describe_label_gaps()):
             self.notes.append(f"{about_gaps}, or with --private in lower case in app/columns.json")
-        repeated_ids = []
+
+    def _examine_columns(self, table: reading.Table) -> None:
+        self.coefficients = 1
         for name in self._layout.header:
             if name in (self.label, self.person, self.time, *self.ignored):
                 continue
             self._show(f"looking at the column {name}")
             summary = summaries.of_column(
-                table, name.casefold(), as_categories=named.has_categories(name.casefold())
+                table, name.casefold(), as_categories=notation.is_concept_id(name.casefold())
             )
             if kind := summaries.find_personal(name.casefold(), summary):
                 self.personal.append(name)
@@ -305,10 +335,7 @@ class Partition:
                 continue
             self.ignored.append(name)
             self.notes.append(f"column {name} is listed in ignore: it looks like an id or a row number")
-            if not self.person and schema_inference.is_repeated([summary]):
-                repeated_ids.append(name)
-        persons = [name for name in repeated_ids if person_columns.may_be_person(name.casefold())]
-        self.notes += map(schema_inference.about_repeated_id, persons or repeated_ids)
+        labels = summaries.labels_of(table[table.label])
         self.coefficients *= labels.count if self.task == tasks.CLASSIFICATION and labels.count > 2 else 1
 
     def _settle_spellings(self, spellings: dict[str, dates_and_units.Spelling]) -> None:

@@ -2,58 +2,16 @@
 
 from __future__ import annotations
 
-import contextlib
-import math
-import re
 import shlex
 from collections.abc import Mapping
-from typing import Final
 
 import numpy as np
 
-from federation.analytics.disclosure import limits
-from federation.analytics.reader import cells, dates_and_units, times
-from federation.analytics.settings import Settings
-from federation.analytics.training import splits
+from federation.analytics.reader import cells, times
+from federation.analytics.training import questions
 from federation.api import sentences
 from hanse.apps.partitions import schemes
 from hanse.common.session.errors import SimulationError
-
-_SAMPLED_TEXTS: Final = 100
-_NAME_OF_NUMBERS: Final = re.compile(r"(.*[\W_])?(time[\W_]?stamp|date[\W_]?time|unix[\W_]?time)([\W_].*)?")
-"""Of a column whose numbers are probably times. `time` alone is as often a duration."""
-_NAME_OF_BIRTH: Final = re.compile(
-    r"birth|geburt|naissance|nacimiento|nascita|geboorte|(?<![a-z])(dob|born|geb|geboren|bday)(?![a-z])"
-)
-_LEAST_LATER_ROWS: Final = limits.MINIMUM_PERSONS
-
-
-def choose(columns: Mapping[str, cells.Column], owners: schemes.Indices) -> str:
-    """Return the one column of dates by which each edge can hold out its latest rows; otherwise "".
-
-    owners: the index of each row's edge.
-    """
-    ranks = {}
-    for name, column in columns.items():
-        if (column.codes == cells.NO_TEXT).any() or _NAME_OF_BIRTH.search(name):
-            continue
-        with contextlib.suppress(times.NoOrder):
-            order = times.order([column]) if _has_times(name, column) else None
-            if order and order.has_dates and (order.ranks != times.NO_TIME).all():
-                ranks[name] = order.ranks
-    if len(ranks) != 1:
-        return ""
-    ((name, all_ranks),) = ranks.items()
-    by_edge = np.split(all_ranks[np.argsort(owners)], np.cumsum(np.bincount(owners))[:-1])
-    return name if all(map(_has_later_rows, by_edge)) else ""
-
-
-def _has_later_rows(ranks: cells.Indices) -> bool:
-    """Whether the cut-off holds out enough rows, and leaves at least half of them to train on."""
-    if ranks.min() == ranks.max():
-        return False
-    later_rows = int((ranks >= splits.find_cut_off(ranks, Settings.validation_fraction)).sum())
-    return _LEAST_LATER_ROWS <= later_rows <= len(ranks) / 2
 
 
 def check_roles(time: str, *, label: str, person: str, by: str) -> None:
@@ -107,26 +65,11 @@ def _is_ascending(ranks: cells.Indices, owners: schemes.Indices) -> bool:
     return bool(((np.diff(ranks[by_edge]) >= 0) | (np.diff(owners[by_edge]) > 0)).all())
 
 
-def suggest(columns: Mapping[str, cells.Column], *, for_template: bool) -> list[str]:
-    """Return a note if some columns have times. Only the user knows whether they make the rows a series."""
-    names = [
-        name
-        for name, column in columns.items()
-        if _has_times(name, column) and not _NAME_OF_BIRTH.search(name)
-    ]
+def suggest(columns: Mapping[str, cells.Column]) -> list[str]:
+    """Return a note for an own app if some columns have times, because its rows are shuffled."""
+    names = questions.list_times(columns)
     if not names:
         return []
     subject = f"columns {sentences.listed(names, 3)} have" if names[1:] else f"column {names[0]} has"
     option = "--time COLUMN" if names[1:] else f"--time {shlex.quote(names[0])}"
-    effect = "hold out the latest rows instead of random ones" if for_template else "keep them in order"
-    return [f"{subject} times; if the rows are readings over time, add {option} to {effect}"]
-
-
-def _has_times(name: str, column: cells.Column) -> bool:
-    if 2 * (~np.isnan(column.numbers)).sum() > len(column):
-        return bool(_NAME_OF_NUMBERS.fullmatch(name))
-    texts = column.texts[:_SAMPLED_TEXTS]
-    dates = sum(
-        dates_and_units.may_be_date(text) or not math.isnan(times.read_clock_days(text)) for text in texts
-    )
-    return 2 * dates > len(texts) or bool(texts and _NAME_OF_NUMBERS.fullmatch(name))
+    return [f"{subject} times; if the rows are readings over time, add {option} to keep them in order"]

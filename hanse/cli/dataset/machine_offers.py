@@ -10,9 +10,9 @@ from typing import Annotated
 import typer
 
 from federation.analytics.reader import notation
-from federation.api import dataset, meta
+from federation.api import dataset, manifests, meta
 from federation.api.text import yaml_text
-from hanse.apps.analytics import column_advice
+from hanse.apps.analytics import column_advice, offered_columns
 from hanse.cli.common import help_pages, options, output
 from hanse.common.display import tables
 from hanse.common.session.errors import Refused
@@ -78,7 +78,8 @@ def offer(
     """Offer a directory as a dataset.
 
     Each training that uses the dataset waits for `hanse approve`. The hub learns the dataset's name, but
-    nothing about the files, and the command warns about columns that look personal.
+    nothing about the files, and the command warns about columns that look personal. With --from, it also
+    warns if your table does not fit the training's model.
 
     On a standalone edge, this writes an EdgeDataset and an EdgePolicy into one file, which you can edit or
     remove. On a cluster, it requires --from, copies the files into a new PVC called NAME-data, and applies
@@ -143,6 +144,8 @@ def offer(
     if "person" in columns:
         lines.append(f"people are counted by the column {columns['person']}")
     warnings = [*proposal.warnings, *advice.warnings]
+    if proposal_file is not None:
+        warnings += _compare_with_model(proposal_file, proposal, directory)
     lines += [f"warning: {warning}" for warning in warnings]
     if advice.proposal:
         lines.append(f"if that is right, write below `spec:` of the EdgeDataset:  columns: {advice.proposal}")
@@ -152,6 +155,12 @@ def offer(
     lines.append("each training waits for you; `hanse approve` lists them")
     document |= {"warnings": warnings, "proposedColumns": json.loads(advice.proposal or "null")}
     output.result(form, "\n".join(map(tables.plain, lines)), document)
+
+
+def _compare_with_model(file: Path, proposal: proposals.Proposal, directory: Path) -> list[str]:
+    annotations = manifests.load_file(file)[0].metadata.annotations
+    spec = dataset.EdgeDatasetSpec.model_validate(proposal.to_manifests(directory)[0]["spec"])
+    return offered_columns.compare(annotations, spec, directory)
 
 
 def _settle_person(proposal: proposals.Proposal, directory: Path) -> proposals.Proposal:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import dataclasses
+import functools
 import shlex
 import shutil
 import sys
@@ -14,7 +16,7 @@ import typer
 
 from federation.api import sentences
 from hanse.apps.packages import cpu_index
-from hanse.apps.partitions import image_parts, schemes, table_parts
+from hanse.apps.partitions import image_parts, open_questions, schemes, table_parts
 from hanse.cli.common import help_pages, options, output
 from hanse.common.display import tables, wrapping
 from hanse.common.session import suggestions
@@ -107,16 +109,16 @@ def new(
         str,
         typer.Option(
             metavar="COLUMN",
-            help="The column that identifies a person, whose rows a template holds out together (default: "
-            "the --by column, with --edges).",
+            help="The column that identifies a person, whose rows a template holds out together, or `none` "
+            "(default: one such as patient_id, or the --by column with --edges).",
         ),
     ] = "",
     time: Annotated[
         str,
         typer.Option(
             metavar="COLUMN",
-            help="The column with each row's time, for readings over time. A template then holds out the "
-            "latest rows, and with --app the rows keep their order.",
+            help="The column with each row's time, or `none` if time does not matter. A template holds out "
+            "the latest rows, and with --app the rows keep their order.",
         ),
     ] = "",
     text: Annotated[
@@ -187,7 +189,7 @@ def new(
 
     By default, this creates a small Flower app and three simulated edges with synthetic data, ready for
     `hanse simulate`. Use --app for your own app or scripts, or --template to train on your data without
-    writing code.
+    writing code. If a table leaves open who a person is or whether time matters, the command asks.
 
     Examples:
         # Create an example project
@@ -206,12 +208,12 @@ def new(
     scheme = schemes.Scheme(
         edges=edges, by=by, dirichlet=dirichlet, label=label, seed=seed, person=person, time=time
     )
-    created = projects.create(
+    create = functools.partial(
+        projects.create,
         directory,
         app,
         template,
         table,
-        scheme,
         reporter=options.session().reporter,
         is_private=private,
         texts=text_template.Columns(text, answer),
@@ -227,6 +229,15 @@ def new(
             table_one,
         ),
     )
+    try:
+        created = create(scheme)
+    except open_questions.OpenQuestions as refusal:
+        if not (sys.stdin and sys.stdin.isatty()):
+            raise
+        answers = {question.option: _ask(question) for question in refusal.questions}
+        created = create(
+            dataclasses.replace(scheme, person=answers.get("person", person), time=answers.get("time", time))
+        )
     template, partition = created.template, created.partition
     document: dict[str, object] = {"path": str(directory), "training": created.name}
     run = f"run it    {suggestions.command('simulate', shlex.quote(str(directory)))}"
@@ -286,6 +297,13 @@ def new(
         width = shutil.get_terminal_size().columns
         lines = [line if line == run else wrapping.wrap(line, width, _LABEL_WIDTH) for line in lines]
     output.result(form, "\n".join(lines), document)
+
+
+def _ask(question: open_questions.Question) -> str:
+    """Return the answer from the terminal. It has no default, because a hasty Enter would be a guess."""
+    typer.echo(tables.plain(sentences.of_error(question.cause)), err=True)
+    prompt = tables.plain(f"{question.prompt} ({', '.join(question.choices)})")
+    return str(typer.prompt(prompt, err=True)).strip()
 
 
 def _describe_classes(label: str, classes: Mapping[str, Mapping[str, int]]) -> list[str]:

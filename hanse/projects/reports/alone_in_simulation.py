@@ -176,8 +176,8 @@ def _scenario(run: Record, federation: Path) -> scenario.Scenario:
     recorded = run.report.partition
     if recorded and (recipe := recipes.load(federation)) is not None:
         fields = {name: recorded.get(name) for name in repartition.VARIABLE_FIELDS}
-        if any(value != recipe.describe().get(name) for name, value in fields.items()):
-            plan = repartition.with_partition(plan, fields, Reporter())
+        is_changed = any(value != recipe.describe().get(name) for name, value in fields.items())
+        plan = repartition.with_partition(plan, fields if is_changed else {}, Reporter())
     if len(run.training.clusters) != len(plan.edges):
         resized = scenario.with_edges(plan, len(run.training.clusters))
         plan = resized if clusters <= {edge.name for edge in resized.edges} else plan

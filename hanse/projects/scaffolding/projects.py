@@ -153,14 +153,12 @@ def create(
             "--private creates a DP-SGD trainer, and needs --template torch; any other app trains with "
             "privacy through `hanse simulate --private`"
         )
-    if scheme.time:
+    if scheme.without_none().time:
         _check_time(template, table, is_private=is_private)
     if table is None and scheme != schemes.Scheme(edges=scheme.edges if app else None):
         raise Refused(
             "--edges, --by, --dirichlet, --label, --person and --seed divide a table; add --partition TABLE"
         )
-    if is_private and scheme.person:
-        raise Refused("--person is not for --private; set recordKey in each site.yaml of the new directory")
     is_folder = table is not None and table.is_dir()
     has_images = template is templates.Template.IMAGES or (template is None and is_folder)
     if table is not None and app is None and has_images:
@@ -193,11 +191,18 @@ def create(
             return Created(name, template, images, about_data=about_data)
         predicts = template not in (None, templates.Template.STUDY, templates.Template.TEXT)
         # An own app may hold out its last rows. A template draws its test rows itself.
-        scheme = dataclasses.replace(scheme, shuffle=app is not None and not scheme.time)
+        scheme = dataclasses.replace(scheme, shuffle=app is not None and not scheme.without_none().time)
         partition = None
         if table:
-            chooses = ["person"] if is_study else ["person", "time"] if predicts and not is_private else []
-            partition = table_parts.Partition(table, scheme, reporter, for_template=predicts, chooses=chooses)
+            partition = table_parts.Partition(
+                table,
+                scheme,
+                reporter,
+                for_template=predicts,
+                recognizes_person=is_study or (predicts and not is_private),
+                asks=predicts,
+                is_private=is_private,
+            )
         with _removed_on_failure(target):
             if is_private:
                 _make_trainer(directory, name, partition)
@@ -218,10 +223,10 @@ def create(
                     reporter.note(note)
                 about_data = _describe_data(directory, has_parts=partition is not None)
             if partition and table:
-                recipes.save(directory, table, partition.scheme, for_template=predicts)
                 places = [directory / "edges" / edge / "data" for edge in partition.rows]
                 _protect_parts(directory)
                 partition.write(places)
+                recipes.save(directory, table, partition.scheme, for_template=predicts, places=places)
                 if is_study:
                     partition.write_codebooks(places)
                 elif template is None:  # the other templates use only the labels
@@ -469,8 +474,11 @@ def _make_trainer(directory: Path, name: str, partition: table_parts.Partition |
     _copy(private_template.SOURCE, directory, frozenset({directory.resolve()}))
     task = partition.task if partition else ""
     training = _TRAINING.format(name=name, run_config=private_template.run_config(task)) + templates.TEST_SET
-    rows = partition.rows if partition else dict.fromkeys(templates.EDGES, templates.EXAMPLE_ROWS)
-    sites = {edge: private_template.edge_manifests(count, task) for edge, count in rows.items()}
+    counts = (
+        partition.count_persons() if partition else dict.fromkeys(templates.EDGES, templates.EXAMPLE_ROWS)
+    )
+    person = partition.person if partition else ""
+    sites = {edge: private_template.edge_manifests(count, task, person) for edge, count in counts.items()}
     _write_manifests(directory, training, sites)
     if partition is None:
         _write_example_tables(directory)

@@ -23,14 +23,15 @@ _RUN_CONFIG = """
       label: {label}  # the column to predict (default: the last one)
       task: {task}  # classification or regression (default: the values of the label decide)
       ignore: {ignore}  # columns that the model must not see, separated by commas
-      person: {person}  # a column such as a patient's number; a person's rows are all held out, or none
-      {time}  # for readings over time, their column of times; each edge then holds out its latest rows
+      person: {person}  # a column such as a patient's number, whose rows are held out together; or none
+      {time}  # a column of times, by which each edge holds out its latest rows; or none
       positive-probability: true  # with two classes, the served model also returns that of the positive one
       # threshold: 0.2  # with two classes, predict the positive one from this probability on
       # folds: 5  # for cross-validation with `hanse simulate . --sweep fold=0,1,2,3,4`
       # categories: "ward, diagnosis"  # columns whose numbers are codes
       # gaps: "-999; glucose: 0"  # values that mean "not measured", in all columns or in one
       # numbers: "dose"  # columns whose values are right, although they look like ids, codes or other units
+      # optional-inputs: "smoker"  # columns that an edge may lack, or whose categories may be unknown
       # values: "outcome: 1=yes, 0=no; sex: w=f"  # if edges write the same in different ways"""
 _ROUNDS, _NEWTON_ROUNDS, _WIDE_ROUNDS = 10, 20, 500
 SPLIT_SEED = (
@@ -85,9 +86,11 @@ class Template(enum.StrEnum):
         """Return the lines below spec.app.runConfig."""
         is_wide = table is not None and table.coefficients > newton.MAXIMUM_COEFFICIENTS
         rounds = _ROUNDS if self is not Template.SKLEARN else _WIDE_ROUNDS if is_wide else _NEWTON_ROUNDS
-        texts = (table.label, table.task, settings.listed(table.ignored), table.person) if table else [""] * 4
-        label, task, ignore, person = map(json.dumps, texts)
-        time = f"time: {json.dumps(table.time)}" if table and table.time else "# time: stamp"
+        texts = (table.label, table.task, settings.listed(table.ignored)) if table else [""] * 3
+        label, task, ignore = map(json.dumps, texts)
+        answers = table.answers if table else {"person": "", "time": ""}
+        person = json.dumps(answers["person"])
+        time = f"time: {json.dumps(answers['time'])}" if answers["time"] else "# time: stamp"
         return _RUN_CONFIG.format(
             rounds=rounds, label=label, task=task, ignore=ignore, person=person, time=time
         )

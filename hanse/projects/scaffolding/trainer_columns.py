@@ -9,7 +9,7 @@ from collections.abc import Collection, Iterable
 from pathlib import Path
 from typing import Any
 
-from federation.analytics.reader import notation, row_reader
+from federation.analytics.reader import censored, notation, row_reader
 from federation.analytics.training import tasks
 from federation.api import sentences
 from hanse.common.session.errors import SimulationError
@@ -29,6 +29,7 @@ class _Column:
 
     texts: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
     text_count: int = 0
+    limit_count: int = 0
     count: int = 0
     mean: float = 0.0
     squares: float = 0.0
@@ -43,6 +44,7 @@ class _Column:
             self.texts[text] += 1
         if not math.isfinite(value := _number(text)):
             self.text_count += 1
+            self.limit_count += bool(censored.find_limit(text))
             return
         self.count += 1
         distance = value - self.mean
@@ -53,6 +55,13 @@ class _Column:
     @property
     def has_numbers(self) -> bool:
         return self.count > self.text_count
+
+    @property
+    def has_limits(self) -> bool:
+        """Whether some cells among numbers are such as >300. Bands such as 5-10 are other texts."""
+        return self.limit_count > 0 and (
+            self.has_numbers or (self.count > 0 and self.limit_count == self.text_count)
+        )
 
     @property
     def deviation(self) -> float:
@@ -88,12 +97,16 @@ def describe(
             texts[name] = categories
         else:
             unused.append(name)
+    if limited := [name for name in (*numbers, *texts, *unused) if columns[name].has_limits]:
+        raise SimulationError(
+            f"--private: the trainer would take cells such as >300 in {sentences.listed(limited)} for "
+            "missing values; replace them with numbers"
+        )
     if not numbers and not texts:
         raise SimulationError(f"--private: no column beside {label} has plain numbers or categories; add one")
     notes = [
         "app/columns.json has classes, categories and scales from these rows, without protection; unless "
         "the rows are public, write that file from public knowledge",
-        "each row counts as one person; if a person has several, set recordKey in each site.yaml",
     ]
     if unused:
         notes.append(

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from federation.api import manifests
-from federation.apps import bundle
+from federation.apps import bundle, owner_settings
 from hanse.results import earlier_runs, outcomes
 from hanse.simulation.local import dataset_writes, scenario
 
@@ -170,7 +170,9 @@ def _data(edge: scenario.Edge, read_contents: Callable[[Path], _Contents]) -> It
         if isinstance(resource, manifests.ConfigMap):
             yield dict(resource.data), dict(resource.binary_data)
     for dataset in edge.datasets:
-        yield dataset.spec.name, dict(dataset.spec.node_config)
+        node_config = dict(dataset.spec.node_config)
+        node_config.pop(owner_settings.RANDOM_PART, None)  # it follows from the data
+        yield dataset.spec.name, node_config
         if dataset.spec.privacy is not None:
             yield dataset.spec.privacy.manifest()
         if dataset.spec.volume.host_path is not None:

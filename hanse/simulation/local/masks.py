@@ -16,6 +16,7 @@ from federation.api.schemas import validation
 from federation.api.text import yaml_text
 from federation.apps.errors import NoResult
 from hanse.apps.analytics import simulated_columns
+from hanse.apps.partitions import recipes
 from hanse.common.session.errors import Refused
 from hanse.simulation.local import private, scenario
 
@@ -107,7 +108,9 @@ def _write_columns(project: Path, edges: list[str]) -> None:
     directories = {edge: (project / scenario.EDGES / edge / "data").resolve() for edge in edges}
     try:
         run_config = scenario.configuration(scenario.read(project))["runConfig"]
-        columns = simulated_columns.infer(run_config, directories)
+        recipe = recipes.load(project)
+        are_random = recipe is not None and recipe.are_random
+        columns = simulated_columns.infer(run_config, directories, are_random=are_random)
     except (ValueError, NoResult) as error:
         raise Refused(
             f"--masks needs the model's columns beforehand, but {error}. To change training.yaml first, omit "

@@ -17,6 +17,7 @@ import pydantic
 
 from federation.api.dataset import EdgeDataset
 from federation.apps import config as app_config
+from federation.apps import owner_settings
 from federation.apps.errors import AppError
 from hanse.apps.partitions import recipes
 from hanse.common import row_copies
@@ -65,7 +66,10 @@ def with_partition(
     """Return the scenario with these changes of its recipe. Without any, its edges keep their data."""
     recipe = recipes.load(plan.directory)
     if not changes:
-        return plan if recipe is None else dataclasses.replace(plan, partition=recipe.describe())
+        if recipe is None:
+            return plan
+        plan = dataclasses.replace(plan, partition=recipe.describe())
+        return _mark_as_random(plan) if _has_parts_of(plan, recipe) else plan
     if recipe is None:
         raise SimulationError(
             f"{plan.directory} has no {recipes.FILE}, so its partition cannot change; create the project "
@@ -82,7 +86,36 @@ def with_partition(
     except OSError as error:
         advice = f"check `source` in {plan.directory / recipes.FILE}, and the free space in that directory"
         raise SimulationError(f"{error.filename}: {error.strerror}; {advice}") from error
-    return dataclasses.replace(_with_parts(plan, parts), partition=recipe.describe())
+    plan = dataclasses.replace(_with_parts(plan, parts), partition=recipe.describe())
+    return _mark_as_random(plan) if recipe.are_random and (plan.directory / recipe.source).is_file() else plan
+
+
+def _has_parts_of(plan: scenario.Scenario, recipe: recipes.Recipe) -> bool:
+    """Whether the edges have the recipe's random parts, and nobody has changed or replaced one since."""
+    if not recipe.parts:
+        return False
+    volumes = [dataset.spec.volume.host_path for edge in plan.edges for dataset in edge.datasets]
+    try:
+        return all(volumes) and recipe.parts == recipes.digest_parts(
+            {Path(volume.path) for volume in volumes if volume}
+        )
+    except OSError:  # the check before the run explains it
+        return False
+
+
+def _mark_as_random(plan: scenario.Scenario) -> scenario.Scenario:
+    """Only the scenario in memory gets the mark, so that no handout can copy it from a site.yaml."""
+
+    def mark(resource: scenario.EdgeResource) -> scenario.EdgeResource:
+        if not isinstance(resource, EdgeDataset):
+            return resource
+        node_config = {**resource.spec.node_config, owner_settings.RANDOM_PART: True}
+        return resource.model_copy(
+            update={"spec": resource.spec.model_copy(update={"node_config": node_config})}
+        )
+
+    edges = (dataclasses.replace(edge, resources=tuple(map(mark, edge.resources))) for edge in plan.edges)
+    return dataclasses.replace(plan, edges=tuple(edges))
 
 
 def _change_recipe(recipe: recipes.Recipe, changes: Mapping[str, object]) -> recipes.Recipe:
@@ -102,7 +135,9 @@ def _change_recipe(recipe: recipes.Recipe, changes: Mapping[str, object]) -> rec
 
 def _provide_parts(project: Path, recipe: recipes.Recipe, reporter: Reporter) -> list[Path]:
     """Return a directory for each edge, and write them unless they exist. Raises: OSError."""
-    ignored = {"source"} if recipe.shuffle else {"source", "shuffle"}  # the parts of 0.8.0 keep their names
+    ignored = {"source", "parts"}
+    if not recipe.shuffle:  # the parts of 0.8.0 keep their names
+        ignored.add("shuffle")
     inputs = recipe.model_dump_json(exclude=ignored) + fingerprints.digest_source(project / recipe.source)
     digest = hashlib.sha256(inputs.encode()).hexdigest()[:8]
     name = f"alpha-{recipe.alpha or recipes.IID}-edges-{recipe.edges or 'all'}-seed-{recipe.seed}-{digest}"

@@ -161,6 +161,7 @@ def stays(app: Any, tmp_path_factory: pytest.TempPathFactory) -> table_models.Ta
         ([{"weight": "1,250"}], 'row 1: weight "1,250" may be 1250 or 1.25'),
         ([{"weight": 70}, {"weight": "150 lb"}], 'row 2: weight "150 lb" is not in kg; convert it'),
         ([{"weight": 70}, {"weight": "7o5"}], "row 2: weight '7o5' is not a number; correct it"),
+        ({"weight": "<2 kg"}, "row 1: weight '<2 kg' is a limit that this model cannot read; replace it"),
         ({"weight": "heavy"}, "row 1: weight 'heavy' is not a number"),
         ([{"seen": "2023-13-45"}], "row 1: seen '2023-13-45' is not a date"),
         ([{"wieght": 70}], "row 1: the model has no input wieght"),
@@ -174,7 +175,7 @@ def test_a_request_that_cannot_be_read_gets_its_cause(app: Any, stays: Any, rows
     assert ask(app, stays, rows)[0]["error"].startswith(error)
 
 
-def test_numbers_and_booleans_are_categories_and_a_bound_is_a_gap_with_a_warning(
+def test_numbers_and_booleans_are_categories_and_a_word_for_no_value_is_a_gap_with_a_warning(
     app: Any, stays: Any
 ) -> None:
     typed, written, wordy, missing = ask(
@@ -182,7 +183,7 @@ def test_numbers_and_booleans_are_categories_and_a_bound_is_a_gap_with_a_warning
         stays,
         [{"sex": 2, "smoker": True, "weight": 70.125}],
         [{"sex": "2.0", "smoker": "TRUE", "weight": "70.125"}],
-        [{"weight": "<2 kg", "seen": "none"}],
+        [{"weight": "inf", "seen": "none"}],
         [{"weight": ""}],
     )
     assert typed == written
@@ -310,7 +311,9 @@ def score(model: table_models.TableModel, place: Path, *rows: dict) -> tuple[int
 @pytest.mark.parametrize(
     ("cells", "error"),
     [
-        *(({"load": gap}, "load has no value, but") for gap in ("", "NA", "<2", "none", "inf")),
+        *(({"load": gap}, "load has no value, but") for gap in ("", "NA", "none", "inf")),
+        ({"load": ">1,000"}, "load '>1,000' is a limit that this model cannot read"),
+        ({"load": "<2%"}, "load '2%' has %"),
         ({"mode": ""}, "mode has no value, but"),
         ({"heat": "warm"}, "heat 'warm' is not a number; correct it, or leave it empty"),
         ({"load": "high"}, "load 'high' is not a number; replace it with a number"),
@@ -331,6 +334,19 @@ def test_a_cell_that_the_training_has_not_seen_is_its_rows_error_in_each_way(
     exit_code, (good, bad) = score(plant, tmp_path, *rows)
     assert (exit_code, bool(good["wear"]), good["error"], bad["wear"]) == (1, True, "", "")
     assert bad["error"].startswith(error)
+
+
+def test_a_new_model_scores_a_limit_as_its_number(app: Any, plant: Any, tmp_path: Path) -> None:
+    rows = [PLANT | {"load": 90}, PLANT | {"load": ">90"}]
+    (as_number, as_limit), (_, scored) = ask(app, plant, rows)[0], score(plant, tmp_path, *rows)[1]
+    assert as_limit == as_number and float(scored["wear"]) == pytest.approx(as_number["wear"])
+
+
+def test_a_model_of_the_version_before_refuses_only_the_row_with_a_limit(app: Any, tmp_path: Path) -> None:
+    model = store_plant(app, tmp_path, lambda schema: schema.model_copy(update={"censored": None}))
+    exit_code, (good, bad) = score(model, tmp_path, PLANT, PLANT | {"heat": ">90"})
+    assert (exit_code, good["error"], bad["wear"]) == (1, "", "")
+    assert bad["error"].endswith("replace it with a number")
 
 
 def test_an_omitted_input_is_a_missing_value(app: Any, plant: Any) -> None:

@@ -54,7 +54,7 @@ def test_a_regression_alone_is_measured_on_the_scale_of_the_federation(tmp_path:
     rows = "".join(f"{row % 2},{row},{1000 * (row % 2) + row * row % 97}\n" for row in range(400))
     (tmp_path / "costs.csv").write_text(f"site,age,cost\n{rows}")
     study = hanse.new(tmp_path / "study", partition=tmp_path / "costs.csv", by="site")
-    run = running.simulate(tmp_path, study, "--set", "spec.app.runConfig.num-server-rounds=1")
+    run = running.simulate(tmp_path, study, "--set", "num-server-rounds=1", "--set", "numbers=cost")
     results = Path(run.report["results"])
 
     written = writing.write(Session(), results, None, alone=True, copies=None, federation=None)

@@ -120,7 +120,16 @@ def test_an_export_gives_the_model_of_a_clean_table(export, tmp_path, start) -> 
         project = tmp_path / table.stem / "cohort"
         assert (
             terminal.hanse(
-                "new", project, "--partition", table, "--person", "person_id", "--edges", 2
+                "new",
+                project,
+                "--partition",
+                table,
+                "--person",
+                "person_id",
+                "--time",
+                "admitted_at",
+                "--edges",
+                2,
             ).exit_code
             == 0
         )

@@ -98,7 +98,7 @@ def test_summary_and_report_show_that_a_high_r2_only_tells_the_edges_apart(tmp_p
         ]
     (tmp_path / "t.csv").write_text("\n".join(lines))
     project = hanse.new(tmp_path / "mills", partition=tmp_path / "t.csv", by="mill", time="hour")
-    run = running.complete(tmp_path, "simulate", project, "--keep", "run")
+    run = running.complete(tmp_path, "simulate", project, "--keep", "run", "--set", "numbers=noise")
 
     assert float(re.findall(r"last round .*r2 (\S+)", run.stdout)[0]) > 0.8
     in_range = r"-[\d.]+ at \w+ to -[\d.]+ at \w+, so the model is no better than a constant at new, old"

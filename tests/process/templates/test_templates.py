@@ -59,7 +59,8 @@ def test_a_template_learns_other_tables(tmp_path: Path, template: str) -> None:
     # Here the weight gives the fruit. A melon with the usual weight would keep this edge out of sklearn.
     write_table(study / "edges/west/data/west.csv", ["lemon", "melon"], lacks_a_weight=False)
 
-    run = running.simulate(tmp_path, study, "--set", "spec.server.data.path=test", module="hanse.cli.main")
+    settings = ("--set", "spec.server.data.path=test", "--set", "person=none")  # each picker is in two files
+    run = running.simulate(tmp_path, study, *settings, module="hanse.cli.main")
 
     assert run.process.returncode == 0, run.diagnostics()
     results = Path(run.report["results"])
@@ -105,7 +106,10 @@ def test_the_template_for_images_learns_shapes_and_answers(tmp_path: Path) -> No
     locking = runner.invoke(root.app, ["app", "lock", str(study / "app")])
     assert locking.exit_code == 0, locking.output
 
-    run = running.simulate(tmp_path, study, module="hanse.cli.main")
+    refused = running.simulate(tmp_path, study, module="hanse.cli.main")
+    assert "`skip-unreadable: true`" in json.dumps(refused.report), refused.diagnostics()
+
+    run = running.simulate(tmp_path, study, "--set", "skip-unreadable=true", module="hanse.cli.main")
 
     assert run.process.returncode == 0, run.diagnostics()
     assert run.report["metrics"][-1]["values"]["accuracy"] > 0.9

@@ -1,7 +1,6 @@
 """`hanse new --time`, and what it says about times without that option."""
 
 import csv
-import shutil
 from pathlib import Path
 
 import pytest
@@ -40,44 +39,27 @@ def test_the_time_is_neither_the_label_nor_an_id_and_implies_no_person(tmp_path:
     assert recipes.load(tmp_path / "project").divide(tmp_path / "project", Reporter()).time == "taken"
 
 
-def test_a_template_gets_the_one_column_of_dates_as_its_time(tmp_path: Path) -> None:
-    notes, config, _ = create(write(tmp_path), label="load")
-    assert config["time"] == "taken" and "remove that line from training.yaml" in notes
-    assert recipes.load(tmp_path / "project").time == "taken"
+@pytest.mark.parametrize("stamps", [STAMPS, ["", *STAMPS], [""] * 100 + STAMPS[:20], [STAMPS[0]] * 120])
+def test_a_template_asks_about_a_column_of_dates(tmp_path: Path, stamps: list[str]) -> None:
+    with pytest.raises(hanse.Refused, match="add `--time taken`"):
+        create(write(tmp_path, stamps), label="load")
+    assert create(tmp_path / "t.csv", label="load", time="none")[1]["time"] == "none"
+    assert recipes.load(tmp_path / "project").time == ""
+
+
+def test_an_own_app_only_gets_the_option_suggested(tmp_path: Path) -> None:
+    assert "add --time taken" in create(write(tmp_path), OWN_APP, label="load")[0]
 
 
 @pytest.mark.parametrize(
-    ("app", "stamps"),
-    [
-        (OWN_APP, STAMPS),
-        (None, ["", *STAMPS]),
-        (None, [STAMPS[0]] * 120),
-        (None, [STAMPS[0]] * 30 + [STAMPS[1]] * 90),
-    ],
-    ids=["own app", "missing time", "no later rows", "few earlier rows"],
+    ("other", "names"), [("left", "left, taken"), ("Date of birth", "taken"), ("DOB", "taken")]
 )
-def test_otherwise_the_option_is_only_suggested(tmp_path: Path, app: Path | None, stamps: list[str]) -> None:
-    notes, config, _ = create(write(tmp_path, stamps), app, label="load")
-    assert "add --time taken" in notes and not config.get("time")
-
-
-@pytest.mark.parametrize(("other", "time"), [("left", None), ("Date of birth", "taken"), ("DOB", "taken")])
-def test_a_second_date_leaves_the_choice_to_the_user_unless_it_is_a_birthday(
-    tmp_path: Path, other: str, time: str | None
-) -> None:
+def test_each_date_is_a_candidate_unless_it_is_a_birthday(tmp_path: Path, other: str, names: str) -> None:
     header, *rows = write(tmp_path).read_text().splitlines()
     lines = [f"{other},{header}", *(f"{1900 + number}-01-30,{row}" for number, row in enumerate(rows))]
     (tmp_path / "t.csv").write_text("\n".join(lines))
-    assert create(tmp_path / "t.csv", label="load")[1].get("time") == time
-
-
-def test_a_label_that_each_person_repeats_keeps_the_split_by_person(tmp_path: Path) -> None:
-    rows = (f"P{row % 40},{row * 7 % 61}.5,{row % 40 % 3},{stamp}" for row, stamp in enumerate(STAMPS))
-    (tmp_path / "t.csv").write_text("\n".join(["patient_id,load,outcome,taken", *rows]))
-    _, config, _ = create(tmp_path / "t.csv", label="outcome", person="patient_id")
-    assert config["person"] == "patient_id" and not config.get("time")
-    shutil.rmtree(tmp_path / "project")
-    assert create(tmp_path / "t.csv", label="load", person="patient_id")[1]["time"] == "taken"
+    with pytest.raises(hanse.Refused, match=f"there are dates in {names}, so"):
+        create(tmp_path / "t.csv", label="load")
 
 
 def test_a_table_without_times_gets_no_suggestion(tmp_path: Path) -> None:

@@ -134,7 +134,19 @@ def test_volumes_and_segmentations_are_sent_to_an_own_app(tmp_path, names, cause
 
 def test_photos_of_masks_are_a_class_and_a_lost_class_is_named(tmp_path):
     names = [f"{kind}/{number}.png" for kind in ("mask", "no_mask") for number in range(6)]
-    folder = save(tmp_path / "in", *names, "visor/0.heic")
+    folder = save(tmp_path / "in", *names, "visor/0.pdf")
     result = new(tmp_path / "study", "--partition", folder, "--base", "resnet50.a1_in1k")
     assert "visor is not a class, because it has no file in BMP, DICOM" in result.stdout
     assert 'models = ["timm/resnet50.a1_in1k"]' in (tmp_path / "study/app/pyproject.toml").read_text()
+
+
+def test_images_that_cannot_be_read_are_refused_and_notes_are_not(tmp_path):
+    listing = folders["read"](save(tmp_path, "cat/1.png", "dog/2.png", "dog/notes.txt"), 0)
+    assert not folders["describe_unreadable"](listing, {"damaged"})
+    listing = folders["read"](save(tmp_path, "cat/3.HEIC"), 0)
+    listing.unused["damaged"] += [tmp_path / "cat/1.png", tmp_path / "dog/2.png"]
+    refusal = folders["describe_unreadable"](listing, {"damaged"})
+    assert "images: 1 (only" in refusal and "2 (damaged)" in refusal and "`skip-unreadable: true`" in refusal
+    assert "such as cat/3.HEIC" in " ".join(
+        new(tmp_path.with_name("new"), "--partition", tmp_path).output.split()
+    )

@@ -61,7 +61,7 @@ def write(path: Path, columns: Mapping[str, Iterable[object]], rows: int = 30) -
 def test_classes_keep_the_spelling_of_the_tables(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"y": ["COPD", "Weiß"]})
     write(tmp_path / "south/a.csv", {"y": ["copd", "a/b"]})
-    study = Study(tmp_path)
+    study = Study(tmp_path, classes="COPD, Weiß, a/b")
     targets = [study.schema.targets(table) for table in study.tables.values()]
     assert [{study.schema.classes[target] for target in own} for own in targets] == [
         {"COPD", "Weiß"},
@@ -88,7 +88,7 @@ def test_each_column_is_used_or_has_a_reason(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {**columns, "extra": range(15)})
     write(tmp_path / "south/a.csv", columns)
 
-    study = Study(tmp_path, ignore="town")
+    study = Study(tmp_path, ignore="town", **{"optional-inputs": "extra"})
 
     assert {name: study.about(name) for name in (*columns, "extra")} == {
         "mass": (True, "numbers in g"),
@@ -248,11 +248,10 @@ def write_edges(root: Path, usual: Mapping[str, Any], odd: Mapping[str, Any]) ->
 @pytest.mark.parametrize(
     ("odd", "warning"),
     [
-        ({"glucose": [value + 20 for value in glucose(1)]}, "at west, and 6.1"),
-        ({"glucose": ["<2.0", *glucose(1)[1:]]}, "glucose has cells that are not numbers at west"),
+        ({"glucose": [value + 10 for value in glucose(1)]}, "at west, and 6.1"),
+        ({"glucose": ["failed", *glucose(1)[1:]]}, "glucose has cells that are not numbers at west"),
         ({"sex": "mw"}, "sex has f, m at north, south and m, w at west"),
         ({"sex": "fmd"}, None),
-        ({"y": ["sick", "well"]}, "y has ill, well at north, south and sick, well at west"),
         ({"sex": ["male", "female"]}, "sex has f, m at north, south and female, male at west"),
         ({"y": ["ill"]}, "No row of west has the y well."),
         ({"glucose": glucose(1)}, None),
@@ -283,6 +282,11 @@ def follow_advice(root: Path, cause: str, key: str, **config: str) -> Study:
         ({"y": [-77] * 9 + glucose(3)[9:]}, "-77 in y", "numbers"),
         ({"glucose": glucose(1, 18)}, "glucose seems to be in different units", "numbers"),
         ({"glucose": glucose(1, 0.01)}, "glucose seems to be in different units", "numbers"),
+        (
+            {"glucose": [value + 20 for value in glucose(1)]},
+            "glucose seems to be in different units",
+            "numbers",
+        ),
         ({"y": glucose(3, 100)}, "y seems to be in different units", "numbers"),
         ({"cost": [f"{value}¥" for value in glucose(1)]}, "in $ at north, south and in ¥ at west", "ignore"),
     ],
@@ -340,7 +344,7 @@ def test_clock_times_and_diagnoses_are_no_ids(tmp_path: Path) -> None:
         "height": heights[codes[3]],
     }
     write(tmp_path / "north/a.csv", columns, rows=600)
-    assert list(Study(tmp_path).schema.texts) == ["began", "icd"]
+    assert list(Study(tmp_path, person="none").schema.texts) == ["began", "icd"]
 
 
 def test_rows_of_units_are_compared(tmp_path: Path) -> None:
@@ -365,6 +369,14 @@ def test_a_label_in_two_spellings_stops_the_training_until_it_is_mapped(tmp_path
     assert study.schema.targets(study.tables["west"])[:2].tolist() == [1, 0]
     assert study.schema.numbers["glucose"][0] == pytest.approx(6, abs=0.3)
     assert Study(tmp_path, classes="1, 2, no, yes", gaps="-999").schema.classes == ["1", "2", "no", "yes"]
+
+
+def test_a_class_with_another_name_stops_the_training_until_it_is_mapped(tmp_path: Path) -> None:
+    write_edges(tmp_path, {"y": ["ill", "well"]}, {"y": ["sick", "well"]})
+    assert follow_advice(tmp_path, "the classes sick, well at west", "values").schema.classes == [
+        "ill",
+        "well",
+    ]
 
 
 def test_a_value_is_mapped_once(tmp_path: Path) -> None:
@@ -398,10 +410,9 @@ def test_ids_and_row_numbers_are_no_predictors_unless_the_user_asks(tmp_path: Pa
     assert "K-1" not in ignoring.sent
 
 
-@pytest.mark.parametrize("ignore", ["", "card"])
-def test_an_id_that_repeats_and_may_be_no_person_gets_a_warning(tmp_path: Path, ignore: str) -> None:
+def test_an_ignored_id_that_repeats_gets_a_warning(tmp_path: Path) -> None:
     write(tmp_path / "north/a.csv", {"card": [f"K-{number}" for number in range(24)]}, rows=120)
-    (warning,) = Study(tmp_path, ignore=ignore).use.warnings
+    (warning,) = Study(tmp_path, ignore="card").use.warnings
     assert warning.startswith("card looks like an id that repeats")
 
 

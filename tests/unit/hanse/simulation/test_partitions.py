@@ -89,7 +89,7 @@ def test_parquet_keeps_its_types() -> None:
 @pytest.mark.parametrize("write", parquet_samples.DIVISIBLE)
 def test_parquet_parts_have_the_values_and_types_of_unusual_columns(write) -> None:
     source = write(Path("t.parquet"))
-    files = hanse.new("study", partition="t.parquet").glob("edges/*/data/data.parquet")
+    files = hanse.new("study", partition="t.parquet", time="none").glob("edges/*/data/data.parquet")
     assert parquet_samples.read_parts(files).equals(source)
 
 
@@ -97,7 +97,7 @@ def test_parquet_parts_have_the_values_and_types_of_unusual_columns(write) -> No
 def test_a_parquet_column_that_would_change_is_refused(write, message: str) -> None:
     write(Path("t.parquet"))
     with pytest.raises(hanse.Error, match=message):
-        hanse.new("study", partition="t.parquet")
+        hanse.new("study", partition="t.parquet", time="none")
 
 
 @pytest.mark.parametrize("alpha", [0.1, 1.0, 10.0])
@@ -143,7 +143,7 @@ def test_a_workbook_with_a_numeric_label_becomes_a_regression_and_the_guesses_ar
     sheets = {"Costs": [["Seen", "Born", "Cost"], *rows, ["Total", None, 2220]], "About": [["Made up"]]}
     saved_tables.write_workbook(Path("costs.xlsx"), sheets)
 
-    output = testing.CliRunner().invoke(app, ["new", "--partition", "costs.xlsx"]).stdout
+    output = testing.CliRunner().invoke(app, ["new", "--partition", "costs.xlsx", "--time", "none"]).stdout
 
     for text in (
         "predicts 'cost' by regression",

@@ -14,7 +14,7 @@ import numpy as np
 from flwr.app import Context, Message, MetricRecord, RecordDict
 from flwr.clientapp import ClientApp
 
-from federation.tables import exact_sums, measuring, reading, records, survey, usage
+from federation.tables import exact_sums, measuring, reading, records, survey, usage, validation
 from federation.tables.cells import Floats
 from federation.tables.disclosure import errors, training
 from federation.tables.disclosure.persons import Persons
@@ -38,8 +38,11 @@ def describe(message: Message, context: Context) -> Message:
 @app.train()
 def train(message: Message, context: Context) -> Message:
     """Send the sums from which the hub takes a step, or a model that was trained here, or both."""
-    weights, schema = _receive(message, context)
+    weights, schema = _receive(message)
     config: Mapping[str, Any] = message.content.config_records["config"]
+    if config.get("asks") and not options.IS_OLDER:  # the hub has no summary from which to ask
+        settings = options.read(context.run_config, context.node_config)
+        _ask_once(str(context.node_config["data"]), settings, schema.to_json())
     examples, withheld = _training_examples(context, schema)
     metrics = MetricRecord({"num-examples": len(examples.targets), **training.to_metrics(withheld, schema)})
     totals = {}
@@ -65,14 +68,14 @@ def train(message: Message, context: Context) -> Message:
 def evaluate(message: Message, context: Context) -> Message:
     """Send the metrics of the held-out rows. With a reference, also how the two models differ on them."""
     arrays = message.content.array_records
-    weights, schema = _receive(message, context)
+    weights, schema = _receive(message)
     division = _divide(context.node_config, context, schema)
     examples, reference = division.held_out, None
     predictions = predicted(weights, examples.features, schema)
     if "reference" in arrays:
-        reference = predicted(records.unpack(arrays["reference"])[0], examples.features, schema)
+        reference = predicted(options.unpack(arrays["reference"])[0], examples.features, schema)
     if options.are_on(context.run_config):
-        metrics = options.import_validation().measure(predictions, division, schema, reference)
+        metrics = validation.measure(predictions, division, schema, reference)
     else:
         metrics = measuring.measure(predictions, examples.targets, schema, division.clusters, reference)
     reply = RecordDict({"metrics": MetricRecord(metrics)})
@@ -84,7 +87,7 @@ def evaluate(message: Message, context: Context) -> Message:
 @app.query("scores")
 def count_scores(message: Message, context: Context) -> Message:
     """Send the histograms of `evaluate`. Masks add up the arrays of a query, but not of an evaluation."""
-    weights, schema = _receive(message, context)
+    weights, schema = _receive(message)
     examples = _divide(context.node_config, context, schema).held_out
     scores = examples.count_scores(predicted(weights, examples.features, schema), schema)
     return Message(RecordDict({survey.SUMS: records.of({"scores": scores})}), reply_to=message)
@@ -96,9 +99,8 @@ def predicted(weights: records.Weights, inputs: Floats, schema: Schema) -> Float
     return model.probabilities(weights, inputs) if schema.classes else model.numbers(weights, inputs)
 
 
-def _receive(message: Message, context: Context) -> tuple[records.Weights, Schema]:
-    options.read(context.run_config, context.node_config)  # an older Hanse stops here, and says why
-    return records.unpack(sums.read_model(message))
+def _receive(message: Message) -> tuple[records.Weights, Schema]:
+    return options.unpack(sums.read_model(message))
 
 
 def _training_examples(context: Context, schema: Schema) -> tuple[training.Examples, list[int]]:
@@ -121,11 +123,26 @@ def _divide(node_config: Mapping[str, object], context: Context, schema: Schema)
     )
 
 
-@cache
-def _divide_once(path: str, seed: str, settings: Settings, schema_json: str) -> training.Division:
-    schema = Schema.parse(schema_json)
+def _read_table(path: str, settings: Settings, schema: Schema) -> reading.Table:
     if settings.label or (table := table_at(path, settings)).label != schema.label:
         table = table_at(path, dataclasses.replace(settings, label=schema.label))
+    return table
+
+
+@cache
+def _ask_once(path: str, settings: Settings, schema_json: str) -> None:
+    from federation.tables import model_check  # Hanse 0.13.0 has no such module
+
+    schema = options.parse_schema(schema_json)
+    model_check.ask(_read_table(path, settings, schema), schema, settings)
+
+
+@cache
+def _divide_once(path: str, seed: str, settings: Settings, schema_json: str) -> training.Division:
+    schema = options.parse_schema(schema_json)
+    table = _read_table(path, settings, schema)
+    if options.IS_OLDER:
+        options.refuse_limits(table, schema)
     print(*usage.for_log(table, schema), sep="\n", flush=True)
     sends_products = hasattr(model, "sums")
     division = training.divide(table, schema, settings, seed, features.matrix, sends_products=sends_products)

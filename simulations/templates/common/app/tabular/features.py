@@ -41,7 +41,7 @@ def terms(table: Table, schema: Schema) -> Iterator[Term]:
                     1,
                 )
         yield f"{name} is a gap", np.isnan(days), 0, 1
-    for name in getattr(schema, "cycles", ()):  # the column of the setting `time`, since Hanse 0.11.0
+    for name in schema.cycles:  # the column of the setting `time`
         days = schema.numbers_in(table, name)
         for cycle in SHORT_CYCLES:
             angles = 2 * np.pi * (days / PERIODS[cycle] % 1)

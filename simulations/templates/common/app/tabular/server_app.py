@@ -12,7 +12,7 @@ from flwr.serverapp import Grid, ServerApp
 from flwr.serverapp.strategy import FedAvg
 
 from federation.apps.errors import NoResult
-from federation.tables import exact_sums, measuring, reading, records, survey, usage
+from federation.tables import exact_sums, measuring, reading, records, survey, usage, validation
 from federation.tables.disclosure import limits, training
 from federation.tables.settings import Settings
 
@@ -44,6 +44,7 @@ class Strategy(FedAvg):
         self.is_measured = self.has_flags = self.needs_every_edge = False
         self.is_evaluated = False  # the edges were asked to evaluate the final model
         self.sends_shapes = False  # see `sums`
+        self.is_new = True  # False with spec.model.from, whose split says who a person is and if time matters
         self.scores: tuple[list[int], Any] = [], None  # the nodes that have sent histograms, and their sum
         self.losses: list[float] = []  # of the held-out rows, after each round
 
@@ -57,11 +58,12 @@ class Strategy(FedAvg):
         arrays: empty, unless spec.model.from names a model. That keeps its columns and scales.
         """
         if arrays[records.SCHEMA].numpy().size:
-            self.weights, self.schema = records.unpack(arrays)
+            self.is_new = False
+            self.weights, self.schema = options.unpack(arrays)
             survey.check(self.schema, self.settings, "the model of spec.model.from")
             self.schema = self.answers.continue_from(self.schema)
-        if options.are_on(self.config) or getattr(self.schema, "threshold", None):
-            self.schema = options.import_validation().apply_threshold(self.schema, self.settings)
+        if options.are_on(self.config) or self.schema.threshold:
+            self.schema = validation.apply_threshold(self.schema, self.settings)
         if self.config["first-model-is-reference"]:
             self.reference, self.weights = self.weights, {}
         self.weights = self.weights or self.new_weights()
@@ -82,6 +84,7 @@ class Strategy(FedAvg):
             return []
         config["wants-sums"] = bool(self.fit and self.fit.gets_sums is not False)
         config["wants-model"] = not (self.fit and self.fit.gets_sums)
+        config["asks"] = self.edges_ask
         messages = super().configure_train(
             server_round, records.pack(self.weights, self.schema), config, grid
         )
@@ -97,6 +100,11 @@ class Strategy(FedAvg):
             for message in messages
             if self.names.get(message.metadata.dst_node_id) != self.config["train-without"]
         ]
+
+    @property
+    def edges_ask(self) -> bool:
+        """Whether each edge must look for open questions itself, because some have sent no summary."""
+        return self.is_new and not self.schema.seen
 
     def is_idle(self, server_round: int) -> bool:
         """Whether the model is final, and only waits for the metrics of the last round."""
@@ -114,7 +122,7 @@ class Strategy(FedAvg):
     def request_sums(self, server_round: int) -> RecordDict:
         zeros = self.list_sums()
         wishes = {"wants-sums": not self.fit.is_converged, "wants-scores": "scores" in zeros}
-        config = ConfigRecord({"server-round": server_round, **wishes})
+        config = ConfigRecord({"server-round": server_round, "asks": self.edges_ask, **wishes})
         return sums.request(records.pack(self.weights, self.schema), config, zeros)
 
     def add_sums(self, server_round: int, replies: list[Message], grid: Grid) -> records.Weights:
@@ -202,6 +210,8 @@ class Strategy(FedAvg):
             reply.content.metric_records.get("metrics", {}) for reply in replies
         ]
         metrics = measuring.pooled(measured, self.schema, self.settings.validation_fraction, self.positive)
+        if self.is_new and len(replies) == len(self.names) and not options.IS_OLDER:
+            validation.check_latest_classes(metrics, self.schema, self.settings)
         self.is_measured = all(edge_metrics.keys() - {"num-examples"} for edge_metrics in measured)
         if "loss" in metrics:
             self.losses.append(metrics["loss"])
@@ -227,7 +237,7 @@ class Strategy(FedAvg):
         predictions = client_app.predicted(self.weights, features.matrix(table, self.schema), self.schema)
         measured = measuring.measure(predictions, targets, self.schema, np.arange(len(targets)))
         if options.are_on(self.config):
-            measured = options.import_validation().center_r2(measured, targets)
+            measured = validation.center_r2(measured, targets)
         metrics = measuring.pooled([measured], self.schema, 1, self.positive)
         if self.positive is not None:
             scores = measuring.histograms(predictions, targets, self.schema)
@@ -236,11 +246,12 @@ class Strategy(FedAvg):
 
     def to_record(self, metrics: dict[str, Any]) -> MetricRecord:
         if options.are_on(self.config):
-            metrics = options.import_validation().complete(metrics, self.settings)
+            metrics = validation.complete(metrics, self.settings)
         return MetricRecord(metrics)
 
     def test_table(self) -> reading.Table | None:
-        settings = dataclasses.replace(Settings.of(self.config), label=self.schema.label, limits=limits.NONE)
+        plain = Settings.of(options.without_none(self.config))
+        settings = dataclasses.replace(plain, label=self.schema.label, limits=limits.NONE)
         return client_app.table_at(self.test_set, settings) if self.test_set else None
 
 

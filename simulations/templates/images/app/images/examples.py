@@ -52,6 +52,11 @@ def read(directory: str, options: Options, limits: Limits) -> Examples:
     readable, features, stretched = _open_all([*listing.training, *listing.validation], listing, options)
     if not readable:
         raise Withheld(f"no image can be used: {'; '.join(listing.unused)}")
+    # On a private dataset, a refusal would depend on the files, and cost the other people their images.
+    if not (options.skips_unreadable or limits.is_private):
+        failures = {reason.value for reason in pixels.Reason} - {pixels.Reason.NO_IMAGE.value}
+        if refusal_text := folders.describe_unreadable(listing, failures):
+            raise Withheld(refusal_text)
     training = set(listing.training)
     is_training = np.array([image in training for image in readable])
     classes, persons = [name for _, name in readable], [listing.persons[path] for path, _ in readable]

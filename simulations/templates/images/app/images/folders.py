@@ -6,10 +6,12 @@ import hashlib
 import os
 import re
 import unicodedata
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 
 SUFFIXES = (".bmp", ".dcm", ".dicom", ".gif", ".jpeg", ".jpg", ".png", ".tif", ".tiff", ".webp")
+OTHER_FORMATS = re.compile(r".*\.(avif|cr2|dng|hei[cf]|j2k|jfif|jp2|jxl|ndpi|nef|p[bgp]m|svs)", re.IGNORECASE)
+"""Images that the template cannot read. Any other file is taken for a note."""
 MAXIMUM_IMAGES = 1_000_000
 VOLUME = re.compile(r".*\.(nii|nii\.gz|mha|mhd|nrrd|mgz)", re.IGNORECASE)
 MASK = re.compile(r".+[_-](mask|seg|segmentation)([_-]?\d+)?\.\w+", re.IGNORECASE)
@@ -91,6 +93,24 @@ def read(
             f"the data set has no images to train on{causes}; want one folder of images for each class"
         )
     return listing
+
+
+def describe_unreadable(listing: Listing, failures: Collection[str]) -> str:
+    """Return why an edge refuses; empty if it can read all images. The hub reads it, so it names no file.
+
+    failures: the reasons in `listing.unused` that stand for an image that could not be opened.
+    """
+    causes = []
+    for reason, paths in listing.unused.items():
+        is_image = [VOLUME.fullmatch(path.name) or OTHER_FORMATS.fullmatch(path.name) for path in paths]
+        if count := len(paths) if reason in failures else sum(map(bool, is_image)):
+            causes.append(f"{count:,} ({reason})")
+    if not causes:
+        return ""
+    return (
+        f"this edge would train on a selection, because it cannot read some images: {', '.join(causes)}; "
+        "convert or remove them, or set `skip-unreadable: true` in training.yaml"
+    )
 
 
 def _files(root: Path) -> Iterator[Path]:

@@ -14,6 +14,7 @@ class Options:
     base_model: str
     tunes_all: bool
     value_range: pixels.ValueRange | None
+    skips_unreadable: bool
     validation_fraction: float
     penalty: float
     learning_rate: float
@@ -32,6 +33,7 @@ class Options:
             base_model=config["base-model"],
             tunes_all=config["tune"] == "all",
             value_range=pixels.parse_range(config["value-range"]),
+            skips_unreadable=config["skip-unreadable"],
             validation_fraction=config["validation-fraction"],
             penalty=config["penalty"],
             learning_rate=config["learning-rate"],

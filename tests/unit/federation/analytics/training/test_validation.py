@@ -152,9 +152,9 @@ def test_people_who_begin_together_and_repeat_their_label_are_held_out_whole_onc
     def divide_with(**config: str) -> training.Division:
         return divide(tmp_path, config, schema=BY_ROW.with_split(validation.read_settings(config, {})))
 
-    with pytest.raises(Withheld, match=r"each repeats one label.*remove time"):
+    with pytest.raises(Withheld, match=r"each repeats one label.*`time: none`"):
         divide_with(time="day", person="pump")
-    division = divide_with(person="pump")
+    division = divide_with(person="pump", time="none")
     held_out = {row % 100 for row in rows_of(division.held_out)}
     assert held_out
     assert held_out.isdisjoint(row % 100 for row in rows_of(division.training))
@@ -261,7 +261,7 @@ def test_the_time_keeps_its_cycles_and_loses_its_trend(tmp_path: Path, app: Any)
     assert len(np.unique(features.round(6), axis=0)) == 168
 
     weights = {"coef": np.arange(4.0)[None], "intercept": np.zeros(1)}
-    predictor = app.serve.load(records.pack(weights, schema), {"time": "stamp"})
+    predictor = app.serve.load(records.pack(weights, schema))
     first, second = predictor({"stamp": np.array(["2026-03-02 05:00", "20310303T050000Z"])})["y"]  # Mondays
     assert first == pytest.approx(second)
     with pytest.raises(ValueError, match="stamp needs a date"):
