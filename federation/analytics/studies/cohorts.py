@@ -46,9 +46,9 @@ class Cohort:
             columns[name] = _without_unit(columns[name])
         for name, expression in plan.derived:
             self._add(name, expression, name)
+        with_levels = {plan.group, *(factor.column for factor in plan.factors if factor.is_category)}
         for factor in plan.factors:
-            is_measured = not factor.is_category and factor.column != plan.group
-            if is_measured and censored.are_among_numbers(self.table[factor.column]):
+            if factor.column not in with_levels and censored.are_among_numbers(self.table[factor.column]):
                 raise Refusal(Reason.WORDS, factor.label)  # >300 is neither a level nor a missing value
             self._add(factor.column, factor.expression, factor.label)
 

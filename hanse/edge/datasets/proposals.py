@@ -44,8 +44,8 @@ _LIMITS: Final = (
     ("personsPerTerm", owner_settings.PERSONS_PER_TERM, owner_settings.DEFAULT_PERSONS_PER_TERM),
 )
 """The field of spec.disclosure, its earlier key in nodeConfig, and its default."""
-_POOLED_NODES: Final = "pooled-nodes"
-"""With this key, a table template of a simulation takes node configs, and so its limits, from a file."""
+_OF_SIMULATIONS: Final = ("pooled-nodes", owner_settings.RANDOM_PART)
+"""With the first key, a table template takes its limits from a file. With the second, it skips its checks."""
 _CLAIM_SPARE: Final = 1.2
 """A file system needs room beyond the bytes of its files."""
 
@@ -232,7 +232,7 @@ def _remove_reserved_keys(data: dict[str, Any]) -> list[str]:
     """Remove the keys of nodeConfig that would change a protection, and return a warning about them."""
     node_config = data.get("nodeConfig", {})
     keys = [
-        key for key in node_config if key.startswith(owner_settings.RESERVED_PREFIX) or key == _POOLED_NODES
+        key for key in node_config if key.startswith(owner_settings.RESERVED_PREFIX) or key in _OF_SIMULATIONS
     ]
     for key in keys:
         del node_config[key]

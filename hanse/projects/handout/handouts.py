@@ -16,7 +16,7 @@ from typing import Any
 from safetensors.numpy import load_file
 
 from federation.analytics.reader import notation
-from federation.analytics.settings import Settings
+from federation.analytics.settings import Settings, is_none
 from federation.analytics.studies import plans
 from federation.analytics.training import validation as validation_settings
 from federation.analytics.training.schema import Schema
@@ -27,6 +27,7 @@ from federation.api.schemas import validation
 from federation.api.text import yaml_text
 from federation.apps import bundle
 from hanse.apps import case_apps, packing
+from hanse.apps.analytics import offered_columns
 from hanse.apps.checks import stray_files
 from hanse.apps.signatures import signature_files
 from hanse.common.session.errors import Refused
@@ -121,6 +122,10 @@ def write(
     training = _derive_training(plan, clusters, masks=masks, purpose=purpose)
     if template == "images":
         training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(_read_classes(run))
+    run_config = training["spec"]["app"].get("runConfig", {})
+    is_private = any(private.protections(plan))
+    if is_private and template in simulated_runs.TABLE_TEMPLATES and is_none(str(run_config.get("time"))):
+        run_config["time"] = ""  # a private dataset asks nothing, and on 0.13.0 it refuses any value
     found_columns = run / "files" / private.FOUND_COLUMNS
     adds_columns = template in ("sklearn", "torch") and found_columns.exists()
     signatures = signature_files.of_app(plan.app_directory)
@@ -161,7 +166,14 @@ def write(
         by_cluster = {
             name: dataclasses.replace(by_cluster[name], compares_datasets=True) for name in clusters
         }
-    texts = {name: _format_file(plan, clusters, name, proposal) for name, proposal in by_cluster.items()}
+    annotations = {}
+    if template in (*simulated_runs.TABLE_TEMPLATES, "private-torch"):
+        model_columns = found_columns if adds_columns else plan.app_directory / private.COLUMNS
+        annotations = offered_columns.annotate(model_columns, simulation.run_config)
+    texts = {
+        name: _format_file(plan, clusters, name, proposal, annotations)
+        for name, proposal in by_cluster.items()
+    }
     notes += dict.fromkeys(warning for proposal in by_cluster.values() for warning in proposal.warnings)
 
     # 3. The files.
@@ -344,9 +356,16 @@ def _propose(
 
 
 def _format_file(
-    plan: scenario.Scenario, clusters: Sequence[str], cluster: str, proposal: proposals.Proposal
+    plan: scenario.Scenario,
+    clusters: Sequence[str],
+    cluster: str,
+    proposal: proposals.Proposal,
+    annotations: Mapping[str, str],
 ) -> str:
+    """annotations: those of the EdgeDataset."""
     manifests = proposal.to_manifests()
+    if annotations:
+        manifests[0]["metadata"]["annotations"] = dict(annotations)
     entries = " ".join(f"{other}=KEY" for other in clusters if other != cluster)
     steps = _STEPS.format(
         cluster=cluster,

@@ -18,6 +18,7 @@ from safetensors.numpy import load_file
 
 from federation.api.statuses import reasons
 from federation.audit import events
+from hanse.apps.analytics import offered_columns
 from hanse.common.session.session import Session
 from hanse.edge import access, machine_access, machines
 from hanse.edge.datasets import proposals
@@ -207,6 +208,8 @@ def test_an_owner_takes_the_file_of_a_handout_and_the_other_owners_keys(place: P
     rule = {"name": "trial", "datasets": ["trial"], "approval": "Manual", "privacy": masks}
     proposed = {"nodeConfig": {"data": "$(MOUNT_PATH)"}, "columns": {"allow": ["age", "sex"]}}
     documents = proposals.Proposal("trial", proposed, rule).to_manifests()
+    (place / "columns.json").write_text('{"label": "age", "target": [60, 9], "numbers": {"sex": [0, 1]}}')
+    documents[0]["metadata"]["annotations"] = offered_columns.annotate(place / "columns.json", {"person": ""})
     (place / "edge-1.yaml").write_text(yaml.safe_dump_all(documents))
     with sites.federation(place, sites.write_training(place / "scenario")) as (hub, site):
         site.join(hub.invitation())
@@ -218,7 +221,9 @@ def test_an_owner_takes_the_file_of_a_handout_and_the_other_owners_keys(place: P
         assert "knows bern, chur" in site.hanse("gate", "trust", f"chur=sha256:{'b' * 64}")
 
         assert offered["gateKey"] == site.hanse("gate", "key").strip()
-        assert offered["warnings"] == ["spec.columns names sex, and no table has that column"]
+        about_list, about_model = offered["warnings"]
+        assert about_list == "spec.columns names sex, and no table has that column"
+        assert about_model.startswith("this edge will refuse") and "sex is missing" in about_model
         dataset, policy = (item["spec"] for item in yaml.safe_load_all(Path(offered["file"]).read_text()))
         assert (dataset["volume"], dataset["declare"]) == (
             {"hostPath": {"path": str(data)}},

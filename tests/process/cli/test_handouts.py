@@ -6,12 +6,16 @@ import re
 import shutil
 from pathlib import Path
 
+import numpy as np
 import pytest
 import yaml
 from safetensors.numpy import load_file
 
 import hanse
-from federation.api import meta
+from federation.api import dataset, meta
+from hanse.apps.analytics import offered_columns
+from tests.fakes import handouts
+from tests.process import running
 from tests.process.cli.handout_steps import simulate, type_command
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -118,3 +122,31 @@ def test_overrides_are_handed_out_and_one_for_a_simulated_edge_is_named(project:
     assert "overrides[1] selects none" in printed and "overrides[0]" not in printed
     handed_out = yaml.safe_load((project / "handout/training.yaml").read_text())
     assert handed_out["spec"]["client"]["overrides"] == overrides
+
+
+@pytest.mark.promise("Random parts of one table simulate, but a real edge in other units does not train")
+def test_each_edge_of_a_handout_checks_its_own_table(tmp_path: Path) -> None:
+    draw = np.random.default_rng(7)
+    is_attack = draw.random(600) < 0.5
+    sizes = np.where(is_attack, draw.gamma(9, 2000, 600), draw.gamma(9, 30, 600)).round()
+    rows = [f"{size},{'attack' if flag else 'normal'}" for size, flag in zip(sizes, is_attack, strict=True)]
+    (tmp_path / "t.csv").write_text("\n".join(["Bytes,kind", *rows]))
+    answers = {"person": "none", "time": "none"}
+    project = hanse.new(tmp_path / "flows", partition=tmp_path / "t.csv", edges=2, dirichlet=0.01, **answers)
+    card = simulate(tmp_path, project)
+
+    type_command(tmp_path, "handout", project, "--purpose", "Flows")
+
+    text = (project / "handout/owners/edge-1.yaml").read_text()
+    data = next(yaml.safe_load_all(text))
+    assert data["spec"]["columns"] == {"allow": ["bytes", "kind"]} and "random-part" not in text
+    spec, annotations = dataset.EdgeDatasetSpec.model_validate(data["spec"]), data["metadata"]["annotations"]
+    warnings = {
+        edge.name: offered_columns.compare(annotations, spec, edge / "data")
+        for edge in project.glob("edges/edge-*")
+    }
+    ((edge, (warning,)),) = [item for item in warnings.items() if item[1]]
+    assert "Bytes seems to be in different units" in warning
+    run = running.simulate(tmp_path, handouts.accept(project, card["examples"]), "--keep", tmp_path / "real")
+    assert run.report["state"] == "Failed" and "Bytes" not in run.report["message"]
+    assert "Bytes seems to be in different units" in (tmp_path / f"real/logs/{edge}.client.log").read_text()
