@@ -95,7 +95,7 @@ class ScriptFiles:
         self._at_risk: Listing = {}
         self._rewritten: set[str] = set()
         """The files that a message has overwritten, as opposed to created."""
-        self._has_undone = self._is_abandoned = self._has_other_data = False
+        self._is_abandoned = self._has_other_data = False
         self.is_rewound = False
         """Whether the directory was restored to how the previous load left it."""
         self.has_repeated_load = False
@@ -274,9 +274,7 @@ class ScriptFiles:
         self._changes = listings.parse(_find_record(state, self._load.token).get(_CHANGES, "{}"))
         is_undone = self._changes != self._earlier_changes
         try:
-            if is_undone and self._has_undone:  # as for a message that was interrupted twice
-                self.lost.append("the files of a message that has failed twice")
-            elif is_undone:
+            if is_undone:
                 self._undo()
             self._own.mkdir(mode=0o700, exist_ok=True)
             self._in_message.touch()
@@ -284,7 +282,6 @@ class ScriptFiles:
             self.obstacle = self.obstacle or _describe_fault(error)
             if is_undone:
                 self.lost.append(self.obstacle)
-        self._has_undone = is_undone
 
     def _undo(self) -> None:
         self._directory.scan()

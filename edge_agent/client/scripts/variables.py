@@ -92,6 +92,8 @@ class ScriptState:
             for value in self._origins.objects.values()
             if object_state.kind_of(value) == "opaque"
         ]
+        self._loaded = {name: (value, _copy_items(value)) for name, value in comparable.items()}
+        """The value of each variable after the load, and its items if it is a plain container."""
         self._changed: set[str] = set()
         self._lost = self._at_start.keys() - comparable.keys()
         self._large: dict[str, large_values.Digests] = {}
@@ -137,10 +139,11 @@ class ScriptState:
 
         def call(message: Message, context: Context) -> object:
             record = context.state.get(RECORD)
-            if record is not None and record is not self._record:  # after a restart, or a failed attempt
-                self._restore(record)
-            elif self._changed and record is None:  # the training has started over in the same process
-                self._report(sorted(self._changed))
+            if record is not self._record:  # after a restart, a failed attempt, or a training's new start
+                unrecorded = self._changed - (self._restore(record) if record is not None else set())
+                self._roll_back(unrecorded)
+                if record is None and self._changed:
+                    self._report(sorted(self._changed))
             self._compare_with_earlier_start(context)
             if self.is_incomplete:  # each time, because a restarted aggregator has forgotten it
                 report_lost_state(self.has_lost_work)
@@ -279,18 +282,35 @@ class ScriptState:
                 return None
         return snapshot
 
-    def _restore(self, record: Any) -> None:
+    def _roll_back(self, names: set[str]) -> None:
+        """Give these variables their values of the load, unless they were changed inside another object."""
+        for name in sorted(names):
+            holder_name, _, attribute = name.rpartition(".")
+            with contextlib.suppress(Exception):  # the app's setters may raise anything
+                if name not in self._at_start:
+                    delattr(self._holders[holder_name], attribute)
+                    self._changed.remove(name)
+                    continue
+                value, items = self._loaded[name]
+                _put_items(value, items)
+                if self._fingerprint(value) == self._at_start[name]:
+                    setattr(self._holders[holder_name], attribute, value)
+                    self._changed.remove(name)
+
+    def _restore(self, record: Any) -> set[str]:
+        """Set the variables that a record has, and return their names."""
+
         def make_array(number: int, dtype: str, shape: tuple[int, ...], serialization: str) -> Array:
             return Array(dtype, shape, serialization, record[str(number)])
 
         if record.get(_DATA_REVISION, 0) != self._data_revision:
             self._report(["the script's variables, because the data have changed"], is_lost_work=False)
-            return
+            return set()
         try:
             variables = object_state.read(record[_STATE], self._origins, make_array)
         except (object_state.Mismatch, object_state.Unreadable):
             self._report(["the script's variables"])
-            return
+            return set()
         for name in (*variables, *record[_REMOVED]):
             holder_name, _, attribute = name.rpartition(".")
             try:
@@ -302,6 +322,7 @@ class ScriptState:
                 self._report([name])
             else:
                 self._changed.add(name)
+        return {*variables, *record[_REMOVED]}
 
     def _report(self, names: list[str], *, is_lost_work: bool = True) -> None:
         self.is_incomplete = True
@@ -330,6 +351,17 @@ def _attributes(holder: Any) -> Iterator[tuple[str, Any]]:
 
 
 _WITHOUT_STATE: Final = (types.ModuleType, property, types.MemberDescriptorType)
+
+
+def _copy_items(value: Any) -> Any:
+    return value.copy() if type(value) in (list, dict, set) else None
+
+
+def _put_items(value: Any, items: Any) -> None:
+    """Refill a container in place, because other variables may refer to it."""
+    if items is not None:
+        value.clear()
+        (value.extend if type(value) is list else value.update)(items)
 
 
 def _is_closed_file(value: Any) -> bool:

@@ -422,16 +422,15 @@ def test_crashes_in_different_messages_or_without_a_write_are_all_rolled_back(tm
     assert (result, script.files.lost) == ("0<round 1, None><round 2, None>", [])
 
 
-def test_another_attempt_begins_with_the_files_before_the_failed_one_once(tmp_path: Path) -> None:
+def test_each_further_attempt_begins_with_the_files_before_the_failed_one(tmp_path: Path) -> None:
     script = Script(tmp_path)
     script.start()
     script.train(1)
     before = copy_state(script.state)
     first = script.train(2)
-    script.state = copy_state(before)
-    assert (script.train(2), script.files.lost) == (first, [])
-    script.state = copy_state(before)
-    assert script.train(2) != first and script.files.lost
+    for _ in range(3):
+        script.state = copy_state(before)
+        assert (script.train(2), script.files.lost) == (first, [])
 
 
 def test_a_successful_second_attempt_is_no_loss(tmp_path: Path) -> None:

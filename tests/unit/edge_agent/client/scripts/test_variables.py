@@ -1,6 +1,7 @@
 """A script's variables after a restart: they are those of the unbroken client, or they are named."""
 
 import collections
+import copy
 import threading
 from collections.abc import Callable
 from typing import Any
@@ -192,3 +193,24 @@ def test_a_variable_that_is_large_without_arrays_still_prevents_a_stop(monkeypat
     client: Any = Client()
     client.text = "x" * 3_000_000
     assert list_lost(client, train, compares_large=True) == ["self.text"]
+
+
+@pytest.mark.parametrize("has_earlier_changes", [False, True])
+def test_another_attempt_begins_without_the_changes_of_the_failed_one(has_earlier_changes: bool) -> None:
+    client: Any = Client()
+    client.errors, client.earlier, reports, met = [], 0, [], []
+
+    def step(*_: object) -> None:
+        if not met:
+            client.earlier += has_earlier_changes
+        met.append((client.steps, list(client.errors), hasattr(client, "last_error")))
+        if len(met) > 1:
+            client.steps, client.last_error = client.steps + 1, "gone"
+            client.errors.append("gone")
+
+    app = script_state.ScriptState(client, lambda name: name == __name__).around(step, reports.append)
+    before = RecordDict()
+    app(None, host.make_context(1, 2, {}, {}, before))  # type: ignore[arg-type]
+    for _ in range(3):
+        app(None, host.make_context(1, 2, {}, {}, copy.deepcopy(before)))  # type: ignore[arg-type]
+    assert (met, reports, client.earlier) == ([(0, [], False)] * 4, [], int(has_earlier_changes))
