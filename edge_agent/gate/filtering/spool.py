@@ -64,10 +64,12 @@ class ClientState(pydantic.BaseModel, frozen=True):
     """What `state_watch` knows.
 
     changed_by: the message after which the app's state has last changed.
+    started_by: the first message that a script has answered on its volume.
     is_needed: the training must not go on without that state.
     """
 
     changed_by: str = ""
+    started_by: str = ""
     is_needed: bool = False
     is_lost: bool = False
 

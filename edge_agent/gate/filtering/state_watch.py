@@ -3,6 +3,9 @@
 Each reply says after which message the app's state had last changed, before and after the answer. The gate
 remembers the latter in its spool. The hub only learns that a reply was stopped, as after an error of the app.
 
+A script that keeps no state still loses something with its volume: the seed of its load, and so an unseeded
+split of its rows. Without a gate, the training's last message says so. Here it cannot, so that is a loss too.
+
 The copies of a private dataset are not watched. Whether one of them keeps state may depend on one person, so
 a loss must have no effect that the hub can see.
 """
@@ -28,18 +31,26 @@ def check(spool: spools.Spool) -> None:
 
 
 def note_reply(spool: spools.Spool, header: pb.MessageHeader) -> None:
-    """Compare a reply's mark with the last one. A reply may be noted twice. Raises: OSError."""
-    mark = next((mark for mark in header.state_marks if mark.part == state_marks.STATE), None)
-    answered, expected = outbox.answered_by(header.message_id) or "", spool.client_state.changed_by
-    if mark is None:
-        return
-    if outbox.history_of(expected) != outbox.history_of(answered):  # the training has begun again
-        expected = ""
-    if expected and outbox.number_of(expected) < outbox.number_of(answered):
-        is_older = not mark.before or outbox.number_of(mark.before) < outbox.number_of(expected)
-        if is_older:
+    """Compare a reply's marks with the last ones. A reply may be noted twice. Raises: OSError."""
+    answered, known = outbox.answered_by(header.message_id) or "", spool.client_state
+    marks = {mark.part: mark for mark in header.state_marks}
+    for part, field, expected in (
+        (state_marks.STATE, "changed_by", known.changed_by),
+        (state_marks.FIRST_START, "started_by", known.started_by),
+    ):
+        if (mark := marks.get(part)) is None:
+            continue
+        if _is_behind(mark.before, expected, answered):
             note_loss(spool)
-    spool.note_client_state(changed_by=mark.after[: limits.MAX_ID_CHARACTERS])
+        spool.note_client_state(**{field: mark.after[: limits.MAX_ID_CHARACTERS]})
+
+
+def _is_behind(before: str, expected: str, answered: str) -> bool:
+    if not expected or outbox.history_of(expected) != outbox.history_of(answered):
+        return False  # nothing was kept, or the training has begun again
+    if outbox.number_of(expected) >= outbox.number_of(answered):
+        return False
+    return not before or outbox.number_of(before) < outbox.number_of(expected)
 
 
 def note_loss(spool: spools.Spool) -> None:

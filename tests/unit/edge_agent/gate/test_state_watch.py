@@ -64,3 +64,16 @@ def test_a_reply_without_a_mark_neither_is_a_loss_nor_hides_one(tmp_path: Path) 
     state_watch.note_reply(open_spool(tmp_path, stops=True), pb.MessageHeader(message_id="t-4-a.reply"))
     state_watch.check(open_spool(tmp_path))
     assert not answer(tmp_path, "t-6-a", "", "t-6-a")
+
+
+@pytest.mark.parametrize(("before", "is_lost"), [("t-2-a", False), ("", True)])
+def test_a_script_without_state_is_stopped_on_a_new_volume(
+    tmp_path: Path, before: str, is_lost: bool
+) -> None:
+    open_spool(tmp_path, stops=True)
+    for message_id, mark in (("t-2-a", ""), ("t-4-a", before)):
+        header = pb.MessageHeader(message_id=f"{message_id}.reply")
+        header.state_marks.add(part="context.state")
+        header.state_marks.add(part="record of its first start", before=mark, after=mark or message_id)
+        state_watch.note_reply(open_spool(tmp_path), header)
+    assert open_spool(tmp_path).client_state.is_lost == is_lost
