@@ -100,7 +100,7 @@ class AppLoader:
                 total.close()
             if isinstance(rounds := run_config.get("num-server-rounds"), int):
                 self._progress.set_total(rounds)
-            own_noise = noise_sources.find(self._list_server_sources())
+            own_noise = self._find_own_noise()
             self._past.noise.randomness.seed_import(seed, own_noise)
             app = host.load_server_app(reference, directory if self._config.app_bundle else None)
             return LoadedApp(app, run_config, total=None, own_noise=own_noise, lists_torch=lists_torch)
@@ -117,6 +117,18 @@ class AppLoader:
             attested_app=self._host.limit_imports(directory),
         )
         return LoadedApp(app, run_config, total=total, own_noise=None, lists_torch=lists_torch)
+
+    def _find_own_noise(self) -> noise_sources.OwnNoise | None:
+        if self._config.app_bundle is None:
+            return noise_sources.find(self._list_server_sources())
+        is_private = self._spec.privacy.differential_privacy is not None
+        return noise_sources.find_in_app(self._config.work_directory / "app", is_private=is_private)
+
+    def describe_noise_guess(self) -> str:
+        """Return which line has cost the app's script its seed; empty if none has."""
+        if self._config.app_bundle is None or self._spec.privacy.differential_privacy is not None:
+            return ""
+        return noise_sources.describe_guess(self._config.work_directory / "app", self._list_server_sources())
 
     def _list_server_sources(self) -> list[pathlib.Path]:
         """Return the Python files of the app."""

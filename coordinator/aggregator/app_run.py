@@ -123,6 +123,9 @@ class AppRun:
             finished = ending.explain_updates(self._run_to_end(app, aggregation, compaction, ending))
             if compaction is not None:
                 compaction.finish()
+            has_lost_state = finished.reason == reasons.TrainingReason.CLIENT_STATE_LOST
+            if has_lost_state and (guess := self._loader.describe_noise_guess()):
+                finished = finished.with_sentences(f"{guess}.")
             if finished.outcome is not final_report.Outcome.PAUSED:
                 finished = finished.with_sentences(*self._describe_restarts())
             return Result(

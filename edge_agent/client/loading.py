@@ -150,11 +150,12 @@ def _seed_script(
     directory = locate_directory(config)
     if directory is None or config.promises_privacy:
         return contextlib.nullcontext()
-    if script_seeds.may_share_seed(directory):
+    is_private = bool(config.node_config.get(owner_settings.PRIVATE))
+    if script_seeds.may_share_seed(directory, is_private=is_private):
         return script_seeds.share_seed(public_seed)
     if reference != app_scripts.CLIENT_APP or config.state_key_file is None:
         return contextlib.nullcontext()
-    if config.node_config.get(owner_settings.PRIVATE) or noise_sources.find(directory.rglob("*.py")):
+    if is_private or noise_sources.find_in_app(directory, is_private=False):
         return contextlib.nullcontext()
     label = f"load {config.data_revision}".encode()
     return script_seeds.repeat_draws(hmac.digest(config.state_key_file.read_bytes(), label, "sha512"))

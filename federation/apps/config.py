@@ -23,6 +23,7 @@ from federation.apps import scripts as app_scripts
 
 PROJECT_FILE = "pyproject.toml"
 PERSONAL_STATE_KEY = "personal-state"
+NOISE_KEY = "privacy-noise"
 MAXIMUM_PROJECT_BYTES = 64 * 1024
 MAXIMUM_DOTS = 200
 """The most dots in one line of the file. A TOML parser's time grows with the square of a key's length, and a
@@ -63,6 +64,8 @@ class AppConfig:
     """Whether each edge serves a version with its own state; None if the app does not say."""
     sends: tuple[str, ...] = ()
     """The records in which the ClientApp may send more than the model and single numbers."""
+    draws_noise: bool | None = None
+    """Whether its own code draws noise that protects people; None if the app does not say."""
 
 
 def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
@@ -110,6 +113,7 @@ def load(directory: pathlib.Path, *, needs_component: bool = True) -> AppConfig:
         flower_target=str(app.get("flwr-version-target", "")),
         has_personal_state=read_personal_state(project, path),
         sends=read_sends(project, path),
+        draws_noise=read_switch(project, path, NOISE_KEY),
     )
 
 
@@ -122,10 +126,15 @@ def read_sends(project: Mapping[str, Any], path: pathlib.Path) -> tuple[str, ...
 
 def read_personal_state(project: Mapping[str, Any], path: pathlib.Path) -> bool | None:
     """Return `personal-state` of a parsed `pyproject.toml`, if it is set. Raises: InvalidProject."""
+    return read_switch(project, path, PERSONAL_STATE_KEY)
+
+
+def read_switch(project: Mapping[str, Any], path: pathlib.Path, key: str) -> bool | None:
+    """Return a boolean under `[tool.hanse]`, if it is set. Raises: InvalidProject."""
     settings = _table(project, path, "tool").get("hanse")
-    value = settings.get(PERSONAL_STATE_KEY) if isinstance(settings, dict) else None
+    value = settings.get(key) if isinstance(settings, dict) else None
     if not isinstance(value, bool | None):
-        raise errors.InvalidProject(f"{PERSONAL_STATE_KEY} in {path} is {value!r}; set it to true or false")
+        raise errors.InvalidProject(f"{key} in {path} is {value!r}; set it to true or false")
     return value
 
 

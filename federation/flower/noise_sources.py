@@ -2,6 +2,8 @@
 
 Nothing tells noise for privacy from other noise, so the search prefers to find too much. A false finding
 makes some random numbers differ between runs. A training resumes only if the findings stay the same.
+
+An app overrules the search with `privacy-noise` under `[tool.hanse]`, which owners see in their review.
 """
 
 from __future__ import annotations
@@ -14,6 +16,8 @@ import re
 import unicodedata
 from collections.abc import Iterable
 from typing import Final
+
+from federation.apps import config as app_config
 
 _DISTRIBUTION: Final = re.compile(
     r"(standard_|multivariate_)?normal_?|randn(_like)?|rvs|exponential_?|gumbel"
@@ -34,6 +38,33 @@ class OwnNoise:
 
     place: str
     uses_python: bool
+
+
+def find_in_app(directory: pathlib.Path, *, is_private: bool) -> OwnNoise | None:
+    """Return what an app declares, or else what its code suggests. Raises: AppError.
+
+    is_private: the training or the dataset promises privacy, which must not rest on the app's word.
+    """
+    draws_noise = app_config.load(directory, needs_component=False).draws_noise
+    if draws_noise:
+        return OwnNoise(f"{app_config.NOISE_KEY} in {app_config.PROJECT_FILE}", uses_python=True)
+    return find(directory.rglob("*.py")) if draws_noise is None or is_private else None
+
+
+def describe_guess(directory: pathlib.Path, files: Iterable[pathlib.Path]) -> str:
+    """Return which line costs a script its seed, and how to overrule that; empty if none does.
+
+    Raises: AppError.
+    """
+    app = app_config.load(directory, needs_component=False)
+    if app.scripts is None or app.draws_noise is not None or (noise := find(files)) is None:
+        return ""
+    return (
+        f"Hanse takes {noise.place} for a sign of privacy noise, so it does not seed the script, and an "
+        "unseeded split of the data differs between starts; if the script draws no such noise, set "
+        f"`{app_config.NOISE_KEY} = false` under [tool.hanse] in {app_config.PROJECT_FILE}, and otherwise "
+        "set it to true and seed the split yourself"
+    )
 
 
 def find(files: Iterable[pathlib.Path]) -> OwnNoise | None:

@@ -27,7 +27,7 @@ from federation.flower import host, noise_sources, randomness
 from federation.system import import_hooks
 
 
-def may_share_seed(directory: pathlib.Path) -> bool:
+def may_share_seed(directory: pathlib.Path, *, is_private: bool = False) -> bool:
     """Whether hub and edges run the same script, and it has no sign of privacy noise. Raises: AppError.
 
     The hub could subtract noise that follows from a public seed.
@@ -35,7 +35,7 @@ def may_share_seed(directory: pathlib.Path) -> bool:
     scripts = app_config.load(directory).scripts
     if scripts is None or scripts.server != scripts.client:
         return False
-    return noise_sources.find(directory.rglob("*.py")) is None
+    return noise_sources.find_in_app(directory, is_private=is_private) is None
 
 
 def share_seed(public_seed: int) -> contextlib.AbstractContextManager[None]:

@@ -102,10 +102,12 @@ def notes(app: Path, real_spec: Mapping[str, Any] | None = None, *, promises_pri
         warnings.append(f"{files[0]} {_ALL_PARTITIONS}")
     if any(source.find_calls(entry_points.SIMULATION) for source in used):
         warnings += pitfalls.find_unseeded_generators(used)
-        if noise := noise_sources.find(modules):
-            warnings.append(_NO_SHARED_SEED.format(noise.place))
-        elif promises_privacy:
+        if promises_privacy:
             warnings.append(_NO_SHARED_SEED.format("spec.privacy.differentialPrivacy"))
+        elif described.draws_noise:
+            warnings.append(_NO_SHARED_SEED.format(config.NOISE_KEY))
+    if not promises_privacy:
+        warnings += describe_noise_guess(app)
     if scripts.server:
         files.append(scripts.server.find_file(packed))
     warnings += pitfalls.find_questions(_find_used(files, project))
@@ -119,6 +121,13 @@ def notes(app: Path, real_spec: Mapping[str, Any] | None = None, *, promises_pri
     if real_spec is not None and (of_owners := keys - {*described.defaults, "data"}):
         warnings.append(_OF_OWNERS.format(sentences.listed(sorted(of_owners))))
     return warnings
+
+
+def describe_noise_guess(app: Path) -> list[str]:
+    """Return a sentence if a line of the app costs its script the seed. Raises: AppError, OSError."""
+    modules = (app / name for name in bundle.files(app) if name.endswith(".py"))
+    guess = noise_sources.describe_guess(app, modules)
+    return [guess] if guess else []
 
 
 def _find_clock_seeds(app: Path, described: config.AppConfig, packed: Mapping[str, Path]) -> list[str]:

@@ -22,6 +22,13 @@ from hanse.edge.reviews.hidden_text import visible
 MAXIMUM_COMPARED_LINES = 5000
 """Of one file. The time of a comparison can grow with the square of this number."""
 
+_DRAWS_NOISE = (
+    f"The app declares that it draws privacy noise ({config.NOISE_KEY}), so Hanse does not seed it."
+)
+_DRAWS_NO_NOISE = (
+    f"The app declares that it draws no privacy noise ({config.NOISE_KEY}). Unless the training or your "
+    "dataset is private, Hanse may therefore give it a seed that repeats, or that the hub knows."
+)
 _PROJECT = pathlib.Path(config.PROJECT_FILE)
 
 
@@ -51,9 +58,12 @@ class App:
             project = config.parse_project(self.files.get(config.PROJECT_FILE, b""), _PROJECT)
             scripts, data_at = config.read_scripts(project, _PROJECT), config.read_data_at(project, _PROJECT)
             config.read_sends(project, _PROJECT)
+            draws_noise = config.read_switch(project, _PROJECT, config.NOISE_KEY)
         except errors.AppError as error:
             return [f"The app cannot start: {error}."]
         lines = [f"Your data appear in the app's directory at {data_at}."] if data_at else []
+        if draws_noise is not None:
+            lines.append(_DRAWS_NOISE if draws_noise else _DRAWS_NO_NOISE)
         if scripts is not None:
             commands = " or ".join(f"`{command.text}`" for command in scripts.clients)
             choice = " Your partition-id chooses one, counted from 0." if len(scripts.clients) > 1 else ""

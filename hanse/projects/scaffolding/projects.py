@@ -15,7 +15,7 @@ from federation.apps import bundle
 from federation.apps import config as app_config
 from federation.apps import errors as app_errors
 from federation.apps import lock as locks
-from hanse.apps.checks import dataset_reads, host_conflicts, public_data
+from hanse.apps.checks import dataset_reads, host_conflicts, public_data, script_checks
 from hanse.apps.importer import proposal as proposals
 from hanse.apps.packages import local_wheels
 from hanse.apps.partitions import image_parts, recipes, schemes, table_parts
@@ -320,6 +320,7 @@ def _make_for(
         )
     _write_manifests(directory, training, sites)
     app = directory / "app"
+    notes += script_checks.describe_noise_guess(app)
     return [*notes, *local_wheels.follow(proposal.directory, app), *public_data.notes(app)]
 
 

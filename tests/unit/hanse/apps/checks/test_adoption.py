@@ -334,7 +334,7 @@ def test_an_app_that_imports_an_unlisted_package_gets_a_note(tmp_path: Path) -> 
     ("code", "expected"),
     [
         ("np.random.default_rng()", ["main.py:2 calls np.random.default_rng() without a seed"]),
-        ("np.random.laplace()", ["the script may add privacy noise (main.py:2)"]),
+        ("np.random.laplace()", ["Hanse takes main.py:2 for a sign of privacy noise"]),
         ("np.random.default_rng(1)", []),
     ],
 )
