@@ -5,9 +5,11 @@
 
 from __future__ import annotations
 
+import contextlib
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from federation.apps import bundle
+from federation.apps import bundle, errors
 from federation.apps import config as app_config
 from federation.models import stored_models
 from hanse.common.session.errors import Refused
@@ -16,6 +18,10 @@ from hanse.results import earlier_runs
 CHOOSE = (
     f"Set {app_config.PERSONAL_STATE_KEY} under [tool.hanse] in the app's pyproject.toml: to false to serve "
     "the shared model anyway, or to true to serve each edge's own state"
+)
+NOT_MEASURED = (
+    "its figures were measured with the edges' context.state, and the evaluation without it was interrupted "
+    "(`hanse simulate --resume` repeats it)"
 )
 
 
@@ -45,3 +51,36 @@ def check_servable(directory: Path, app: Path | None = None) -> None:
             f"this model is not served, because {doubt}. {CHOOSE}. Then simulate again; for false, "
             "`hanse serve` and `hanse predict` also take the changed app with --app DIR."
         )
+
+
+def describe_refusal(app: Path, runs: Sequence[Path]) -> str:
+    """Return why an app must not go to a hub, which cannot measure the doubt; empty if it may.
+
+    Only the simulation of an app with a predictor has a doubt.
+
+    runs: oldest first. The last one with a model of the app's code counts.
+    """
+    with contextlib.suppress(errors.AppError, OSError):  # other checks report an app that cannot be read
+        if not runs or app_config.load(app).has_personal_state is not None:
+            return ""
+        if not any(map(read_doubt, runs)):
+            return ""  # reading the apps of all runs takes longer
+        code = _select_code(bundle.read(bundle.pack(app).data))
+        run = next((run for run in reversed(runs) if _has_completed_with(run, code)), None)
+        if run is not None and (doubt := read_doubt(run)) and doubt != NOT_MEASURED:
+            return (
+                f"a hub would serve this model without the edges' state, but in {run.name} {doubt}. {CHOOSE}"
+            )
+    return ""
+
+
+def _has_completed_with(run: Path, code: Mapping[str, bytes]) -> bool:
+    """Compare only the code, because a lock or a key may have been added since."""
+    with contextlib.suppress(errors.AppError, OSError):
+        packed = (run / stored_models.APP).read_bytes()
+        return _select_code(bundle.read(packed)) == code and earlier_runs.read_report(run).succeeded
+    return False
+
+
+def _select_code(files: Mapping[str, bytes]) -> dict[str, bytes]:
+    return {name: content for name, content in files.items() if name.endswith(".py")}

@@ -48,10 +48,6 @@ from hanse.simulation.local import (
 )
 
 _run_numbers = itertools.count(1)
-_NOT_MEASURED = (
-    "its figures were measured with the edges' context.state, and the evaluation without it was interrupted "
-    "(`hanse simulate --resume` repeats it)"
-)
 
 
 @dataclasses.dataclass
@@ -175,7 +171,7 @@ class LocalRun:
             except SimulationError as error:
                 self.session.note(f"the model is not compared with one without privacy: {error}")
         if self._may_depend_on_state(outcome):  # until `fit_personal_state` has measured it
-            outcome.sharedModel = {"doubt": _NOT_MEASURED}
+            outcome.sharedModel = {"doubt": personalization.NOT_MEASURED}
         (self.directory / outcomes.REPORT_FILE).write_text(outcomes.to_json(outcome) + "\n", encoding="utf-8")
         return continuation
 

@@ -26,6 +26,7 @@ from hanse.hub.submitting import (
     restarts,
     volume_needs,
 )
+from hanse.results import earlier_runs, personalization
 
 
 def check(
@@ -35,12 +36,15 @@ def check(
 
     subject: the manifest, for the message. Raises: NotReady.
     """
-    if not submission.problems:
+    runs = earlier_runs.below(earlier_runs.RUNS).directories
+    apps = (training.app for training in submission.candidates.values() if training.app)
+    refusals = filter(None, (personalization.describe_refusal(app, runs) for app in apps))
+    if not (problems := [*submission.problems, *refusals]):
         return
     if asks_hub:
         with contextlib.suppress(Error, errors.KubernetesError):  # the problems matter more
             session.run(_warn, submission)
-    raise readiness.NotReady(subject, submission.problems)
+    raise readiness.NotReady(subject, problems)
 
 
 async def _warn(session: Session, submission: packing.Submission) -> Sequence[cluster_api.ClusterView]:

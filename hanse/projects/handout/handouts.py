@@ -35,7 +35,7 @@ from hanse.common.session.session import Session
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
 from hanse.projects.handout import differences, kustomization, needs, numbering, owner_rules, simulated_runs
-from hanse.results import earlier_runs, records
+from hanse.results import earlier_runs, personalization, records
 from hanse.simulation import undeclared_records
 from hanse.simulation.local import dataset_writes, private, scenario
 
@@ -106,6 +106,8 @@ def write(
     run = simulated_runs.check(plan, run) if run else simulated_runs.find(plan, records.readable(session))
     if refusal := noiseless_fields.describe_refusal(plan.training.spec.privacy.manifest()):
         raise Refused(f"no handout was written, because {refusal}")
+    if refusal := personalization.describe_refusal(plan.app_directory, [run]):
+        raise Refused(f"no handout was written, because {refusal}, and simulate again")
     record = simulated_runs.read_forms(plan, run)
     if needed := earlier_runs.read_report(run).undeclaredRecords:
         raise Refused(f"no handout was written. {undeclared_records.describe(needed)}, and simulate again")

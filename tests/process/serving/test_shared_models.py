@@ -2,6 +2,7 @@
 
 import json
 import re
+import shutil
 from pathlib import Path
 
 import pytest
@@ -71,9 +72,15 @@ def test_a_model_that_needs_the_edges_offsets_is_served_only_after_the_apps_choi
         run.predict({"x": [1]})
     refused = running.complete(tmp_path, "predict", "run", "new.csv")
     assert refused.process.returncode != 0 and "Set personal-state" in refused.stderr
+    shutil.copytree(tmp_path / "run", tmp_path / "hanse-runs/run")
+    apply = "apply", "p/training.yaml", "--dry-run=client"
+    for command in (apply, ("handout", "p", "edge-1", "edge-2", "--purpose", "Test")):
+        refused = running.complete(tmp_path, *command)
+        assert refused.process.returncode != 0 and "Set personal-state" in refused.stderr, refused.stderr
 
     with (tmp_path / "p/app/pyproject.toml").open("a") as project:
         project.write("personal-state = false\n")
+    assert running.complete(tmp_path, *apply).process.returncode == 0
     scored = running.complete(tmp_path, "predict", "run", "new.csv", "--app", "p/app")
     assert float(scored.stdout.splitlines()[1].split(",")[1]) == 2, scored.diagnostics()
     again = running.complete(tmp_path, "simulate", "p", "--keep", "again")
