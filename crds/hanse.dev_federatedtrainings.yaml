@@ -408,8 +408,9 @@ spec:
                       default: {}
                     minimum:
                       description: minimum is the number of clusters that are required to start, and to complete
-                        each round. Defaults to 1. Must be between 1 and 1000. Updates take effect in the next round.
-                      default: 1
+                        each round. If unset, the first round waits for every selected cluster that offers the dataset
+                        and has not refused, unless the training allows dropouts. Must be between 1 and 1000. Updates
+                        take effect in the next round.
                       maximum: 1000
                       minimum: 1
                       type: integer
@@ -435,10 +436,9 @@ spec:
                   x-kubernetes-validations:
                     - fieldPath: .maximum
                       message: maximum must be at least minimum
-                      rule: self.maximum >= self.minimum
+                      rule: '!has(self.minimum) || self.maximum >= self.minimum'
                   default:
                     selector: {}
-                    minimum: 1
                     maximum: 1000
                 round:
                   description: round specifies how long a round waits, and for how many clusters. Updates take effect
@@ -1317,8 +1317,8 @@ spec:
                   rule: '!has(self.app.source.image) || has(self.app.source.image.serverApp) != has(self.strategy)'
                 - fieldPath: .clusters.minimum
                   message: secure aggregation needs a clusters.minimum from 3 to 100
-                  rule: '!has(self.privacy.secureAggregation) || (self.clusters.minimum >= 3 && self.clusters.minimum
-                    <= 100) || (has(self.strategy) && self.strategy.name == ''Evaluation'')'
+                  rule: '!has(self.privacy.secureAggregation) || (has(self.clusters.minimum) && self.clusters.minimum
+                    >= 3 && self.clusters.minimum <= 100) || (has(self.strategy) && self.strategy.name == ''Evaluation'')'
                 - fieldPath: .updateChecks.maximumNorm
                   message: the hub cannot check the norms of masked updates; leave it out, and ask the owners for
                     release.clipNorm
@@ -1469,6 +1469,15 @@ spec:
                       minimum: 0
                       type: integer
                       format: int32
+                    dropoutSettings:
+                      description: dropoutSettings are the settings with which a retry would continue without the
+                        missing clusters, as PATH=VALUE. Populated by the hub.
+                      items:
+                        maxLength: 256
+                        type: string
+                      maxItems: 2
+                      type: array
+                      x-kubernetes-list-type: atomic
                   required:
                     - cause
                   type: object
@@ -1564,6 +1573,11 @@ spec:
                           by the hub.
                         maxLength: 1024
                         type: string
+                      member:
+                        description: member is true once the ServerApp has seen the cluster in its list of nodes.
+                          Unless the training allows dropouts, it needs each member that is still selected. Populated
+                          by the hub.
+                        type: boolean
                       round:
                         description: round is the round of the cluster's last message. Populated by the hub.
                         maximum: 2147483647
@@ -1687,6 +1701,37 @@ spec:
                           maxLength: 32
                           type: string
                         maxProperties: 64
+                        type: object
+                      coverage:
+                        description: coverage says how many members the metrics cover. It is absent if they cover
+                          all, and none of them has joined late. Populated by the hub.
+                        properties:
+                          members:
+                            description: members is the number of members until this round. Populated by the hub.
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                            format: int32
+                          replied:
+                            description: replied is the number of members whose reply has counted. Populated by
+                              the hub.
+                            maximum: 2147483647
+                            minimum: 0
+                            type: integer
+                            format: int32
+                          byMetric:
+                            description: byMetric is that number for each metric that some of the replies did not
+                              have. Populated by the hub.
+                            additionalProperties:
+                              maximum: 2147483647
+                              minimum: 0
+                              type: integer
+                              format: int32
+                            maxProperties: 64
+                            type: object
+                        required:
+                          - members
+                          - replied
                         type: object
                     required:
                       - round

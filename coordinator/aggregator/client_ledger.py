@@ -7,7 +7,7 @@ The round machine, the journal and the app know only the message's own id.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import Protocol, TypeVar
 
 import pydantic
@@ -22,6 +22,7 @@ from federation.wire.streams import outbox
 REMEMBERED = 16
 """Of each list of a client. A strategy sends it one message at a time."""
 
+_MINIMUM_FILTER = "minimumExamples"
 _Value = TypeVar("_Value")
 
 
@@ -61,6 +62,10 @@ class _Record(pydantic.BaseModel):
     """Its name, if one of the next two fields is set."""
     reset_variables: list[str] = []
     has_evaluated_with_state: bool = False
+    is_filtered: bool = False
+    """Whether its replies pass a gate that filters."""
+    has_minimum: bool = False
+    """Whether that gate's rule sets minimumExamples."""
     attempts: dict[str, str] = {}
     """By message, its id on the wire."""
     given_up: dict[str, tuple[int, str]] = {}
@@ -93,6 +98,14 @@ class ClientLedger:
 
     def list_evaluated_with_state(self) -> list[str]:
         return sorted(record.cluster for record in self._records.values() if record.has_evaluated_with_state)
+
+    def list_filtered_nodes(self) -> set[int]:
+        return {node for node, record in self._records.items() if record.is_filtered}
+
+    def may_be_too_small(self, node: int) -> bool:
+        """Whether its gate may stop a reply for too few examples. An error does not list the filters."""
+        record = self._records.get(node)
+        return record is None or not record.is_filtered or record.has_minimum
 
     # -- attempts --------------------------------------------------------------------------------
 
@@ -154,6 +167,15 @@ class ClientLedger:
         if record.has_evaluated_with_state:
             return False
         record.cluster, record.has_evaluated_with_state = cluster, True
+        self._save(node)
+        return True
+
+    def note_filters(self, node: int, filters: Collection[str]) -> bool:
+        """Take the filters that a reply has passed. Return whether that has changed the record."""
+        record, facts = self._record(node), (bool(filters), _MINIMUM_FILTER in filters)
+        if (record.is_filtered, record.has_minimum) == facts:
+            return False
+        record.is_filtered, record.has_minimum = facts
         self._save(node)
         return True
 

@@ -16,7 +16,7 @@ from federation.api.statuses import ending_words, failure_text, failures, reason
 from federation.api.statuses.reasons import UpdateViolation
 from federation.api.statuses.training_ending import EndingNotice, NoticeReason, build_notice
 from federation.apps import tracebacks
-from federation.flower import host
+from federation.flower import host, model_files
 
 MAXIMUM_CAUSES = 8
 """How many different errors of ClientApps follow the sentence of a failed training."""
@@ -58,7 +58,7 @@ class Endings:
         if finished.outcome is final_report.Outcome.PAUSED:
             return finished
         has_known_cause = self._observer.traps.has_negative_variance
-        diverged = self._find_divergence()
+        diverged = self._find_divergence() or self._check_unaggregated_model()
         unused = self._progress.list_unused_updates()
         not_finite = [name for name, violation in unused.items() if violation == UpdateViolation.NOT_FINITE]
         if diverged is not None:
@@ -81,13 +81,26 @@ class Endings:
     def _find_divergence(self, last_round: float = math.inf) -> EndingNotice | None:
         return divergence.find(
             [entry for entry in self._progress.list_metrics() if entry["round"] <= last_round],
+            self._progress.list_courses(),
             has_known_cause=self._observer.traps.has_negative_variance,
             has_first_model=self._observer.first_model is not None,
         )
 
+    def _check_unaggregated_model(self) -> EndingNotice | None:
+        """Check the model of an app with its own loop. That of a strategy is checked in each round."""
+        arrays, number = self._observer.kept
+        if self._observer.trained or arrays is None or not number:
+            return None
+        if (broken := model_files.not_finite(arrays)) is None:
+            return None
+        details = f"array {broken} is not finite in round {number}"
+        return EndingNotice(reason=NoticeReason.LOSS_DIVERGED, details=details)
+
     def _has_kept_sound_round(self) -> bool:
         best = self._observer.choice.best
-        return best is not None and self._find_divergence(best.round) is None
+        if best is None:
+            return False
+        return (self._find_divergence(best.round) or self._check_unaggregated_model()) is None
 
     def _list_notices(self) -> Iterator[EndingNotice]:
         last_round = self._observer.round or self._progress.current_round
@@ -103,6 +116,11 @@ class Endings:
             yield build_notice("spec.model.from had no effect, because the app sent no model.")
         if number := self._observer.round_without_examples:
             yield build_notice(f"Round {number} changed nothing, because all of its replies had 0 examples.")
+        if undefined := self._progress.list_undefined_losses():
+            yield build_notice(
+                f"The pooled {min(undefined.values())} is NaN, because it is not finite at "
+                f"{sentences.listed(sorted(undefined), 3)}. Check the data there for missing values."
+            )
         if not self._progress.is_exact:
             yield EndingNotice(reason=NoticeReason.NOT_EXACT)
         elif self._progress.has_restarted_script:

@@ -6,6 +6,7 @@ import collections
 from collections.abc import Mapping
 
 from federation.api import training
+from federation.models import figure_coverage
 
 Key = tuple[int, str]
 """A round and its phase."""
@@ -16,13 +17,14 @@ class MetricsLog:
 
     def __init__(self) -> None:
         self.values: dict[Key, Mapping[str, float]] = {}
+        self.coverages: dict[Key, figure_coverage.Coverage] = {}
         self.provisional: Key | None = None
         """The entry that the strategy may still replace. Reports hold it back."""
         self._unreported: collections.deque[Key] = collections.deque(maxlen=training.KEPT_METRICS)
         self.pinned_round: int | None = None
 
-    def put(self, key: Key, values: Mapping[str, float]) -> None:
-        self.values[key] = values
+    def put(self, key: Key, values: Mapping[str, float], coverage: figure_coverage.Coverage) -> None:
+        self.values[key], self.coverages[key] = values, coverage
         if key in self._unreported:  # a duplicate would displace another round
             self._unreported.remove(key)
         self._unreported.append(key)

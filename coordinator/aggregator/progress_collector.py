@@ -9,16 +9,27 @@ from __future__ import annotations
 import dataclasses
 import math
 import threading
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Any, cast
 
-from coordinator.aggregator import hub_messages, metrics_log, noise_report, participation, state_losses
-from coordinator.aggregator.recording import recorder
+from flwr.app import Message
+
+from coordinator.aggregator import (
+    attendance,
+    figure_basis,
+    hub_messages,
+    metrics_log,
+    noise_report,
+    participation,
+    state_losses,
+)
+from coordinator.aggregator.recording import recorder, round_metrics
 from coordinator.aggregator.rounds import events, instructions, round_rules
+from coordinator.models import divergence
 from federation.api import training as training_api
 from federation.api.owner_rules import release
 from federation.api.statuses import cluster_reasons, failure_text, failures, reasons
-from federation.models import app_metrics, cards
+from federation.models import app_metrics, cards, figure_coverage
 from federation.telemetry import logs
 from federation.wire.bandwidth import rates
 
@@ -40,6 +51,7 @@ _LASTING = cluster_reasons.FAILED_REPLIES | {
 update is not made good by a successful evaluation.
 """
 
+_ABSENT = frozenset({reasons.ClusterState.LOST, reasons.ClusterState.LEFT, reasons.ClusterState.FAILED})
 _TRAIN = instructions.Phase.TRAIN
 _OF_REPLIES = frozenset({_TRAIN, instructions.Phase.EVALUATE, instructions.Phase.QUERY})
 
@@ -58,6 +70,7 @@ class _Cluster:
     last_update_at: float = 0.0
     """The time of the last accepted reply: to a training message, if the cluster was ever asked to train."""
     trains: bool = False
+    is_member: bool = False
     before: tuple[float, int | None] = (0.0, None)
     """`last_update_at` and `list_examples` before the last reply, in case a strategy refuses it."""
     bytes_sent: int = 0
@@ -117,7 +130,13 @@ class Collector:
         """By cluster: the version of Hanse in its client's last greeting."""
         self.rules = round_rules.RoundRules()
         """The latest rules, whose deadline a model must meet under those limits."""
+        self.selected_clusters: Collection[str] | None = None
+        """Those in the hub's roster; None until it has arrived."""
+        self.filtered_nodes: Collection[int] = ()
+        """Those whose evaluations pass a gate that filters."""
         self._lock = threading.Lock()
+        self._attendance = attendance.Attendance()
+        self._basis = figure_basis.FigureBasis()
         self._clusters: dict[str, _Cluster] = {}
         self._updates = participation.UpdateCounts()
         self._round = 0
@@ -141,6 +160,65 @@ class Collector:
         """Set how many rounds the app plans."""
         with self._lock:
             self._rounds_total = max(self._rounds_total, rounds)
+
+    def add_members(self, clusters: Iterable[str]) -> None:
+        """The round machine counts on these clusters from now on, and so must the hub."""
+        with self._lock:
+            for name in clusters:
+                if name not in self._clusters:
+                    self._clusters[name] = _Cluster()
+                self._clusters[name].is_member = True
+
+    def note_list(self, clusters: Mapping[int, str]) -> None:
+        """The app has received this list of nodes, from the round machine or from the journal."""
+        with self._lock:
+            self._attendance.note_list(clusters)
+
+    def note_replies(
+        self, kind: events.Kind, number: int, replies: Sequence[Message], *, stand_alone: bool
+    ) -> None:
+        """The app has received these replies. stand_alone: the next figures rest on them alone."""
+        self.participation.note(kind, number, replies)
+        if kind is events.Kind.QUERY:
+            return
+        with self._lock:
+            self._basis.begin(number, kind.value, replaces=stand_alone)
+            for reply in filter(Message.has_content, replies):
+                node, values = reply.metadata.src_node_id, round_metrics.values_of(reply)
+                self._basis.note_reply(kind.value, node, values, is_filtered=node in self.filtered_nodes)
+                if kind is events.Kind.TRAIN:
+                    self._attendance.note_update(node, number)
+
+    def retract_reply(self, node: int, number: int, *, trains: bool) -> None:
+        """A strategy cannot use a reply that the app has received."""
+        with self._lock:
+            self._basis.retract_reply((events.Kind.TRAIN if trains else events.Kind.EVALUATE).value, node)
+            if trains:
+                self._attendance.retract_update(node, number)
+
+    def skip_withheld_loss(self, number: int, values: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return the figures of the older API, whose loss is NaN as soon as one gate has withheld it."""
+        loss = values.get("loss")
+        if not self.filtered_nodes or not isinstance(loss, float) or not math.isnan(loss):
+            return values
+        with self._lock:
+            return {**values, "loss": self._basis.pool_loss(number, events.Kind.EVALUATE.value, "loss")}
+
+    def list_undefined_losses(self) -> dict[str, str]:
+        """Return for each cluster a loss that was NaN or infinite in the last evaluation."""
+        with self._lock:
+            losses = self._basis.list_undefined_losses(events.Kind.EVALUATE.value)
+            return {self._attendance.get_cluster(node): loss for node, loss in losses.items()}
+
+    def list_members(self) -> dict[str, cards.Member]:
+        with self._lock:
+            return self._attendance.to_card()
+
+    def describe_members(self) -> list[str]:
+        """Return a sentence about the members that have joined late or left early, if there are any."""
+        with self._lock:
+            absent = {name for name, entry in self._clusters.items() if entry.state in _ABSENT}
+            return self._attendance.describe(selected=self.selected_clusters, absent=absent)
 
     def on_cluster_report(self, report: instructions.ReportCluster, now: float) -> None:
         """Process the round machine's report about one cluster. now: Unix seconds.
@@ -255,15 +333,29 @@ class Collector:
         with self._lock:
             metrics = [[*key, dict(values)] for key, values in self._metrics.values.items()]
             examples = {name: entry.examples for name, entry in self._clusters.items()}
-            return {"metrics": metrics, "examples": examples, "updates": self._updates.has_counted()}
+            coverages = self._metrics.coverages.items()
+            return {
+                "metrics": metrics,
+                "examples": examples,
+                "updates": self._updates.has_counted(),
+                "coverages": [
+                    [*key, coverage.to_fields()] for key, coverage in coverages if coverage.members
+                ],
+                "attendance": self._attendance.export_state(),
+                "basis": self._basis.export_state(),
+            }
 
     def restore(self, number: int, saved: Mapping[str, Any]) -> None:
         """Restore the state of an earlier process's rounds up to this one."""
         with self._lock:
             self._round = max(number, self._round)
+            self._attendance.restore(saved.get("attendance"))
+            self._basis.restore(saved.get("basis", {}))
+            coverages = {(entry[0], entry[1]): entry[2] for entry in saved.get("coverages", ())}
             for round_number, phase, values in saved["metrics"]:
-                self.recorder.measured(round_number, phase, app_metrics.Recorded(values))
-                self._metrics.put((round_number, phase), values)
+                coverage = figure_coverage.read(coverages.get((round_number, phase)))
+                self.recorder.measured(round_number, phase, app_metrics.Recorded(values, coverage=coverage))
+                self._metrics.put((round_number, phase), values, coverage)
             for name, count in saved["examples"].items():
                 self._clusters.setdefault(name, _Cluster()).examples = count
             of_older_release = {name: True for name, count in saved["examples"].items() if count is not None}
@@ -350,11 +442,19 @@ class Collector:
             return recorded
         with self._lock:
             key = (round_number, phase)
+            coverage = self._basis.assess(
+                round_number,
+                phase,
+                recorded.scalars,
+                members=self._attendance.member_count,
+                has_late_members=self._attendance.has_late_members,
+            )
+            recorded = dataclasses.replace(recorded, coverage=coverage)
             self.recorder.measured(round_number, phase, recorded, first=first)
             if not recorded.scalars or (first and key in self._metrics.values):
                 return recorded
-            if self._metrics.values.get(key) != recorded.scalars:
-                self._metrics.put(key, recorded.scalars)
+            if self._metrics.values.get(key) != recorded.scalars or self._metrics.coverages[key] != coverage:
+                self._metrics.put(key, recorded.scalars, coverage)
         return recorded
 
     def await_strategy(self, round_number: int, phase: str) -> None:
@@ -379,17 +479,19 @@ class Collector:
         """Return all metrics by round and phase, for the model card. Values that are not finite
         become None.
         """
+        entries = []
         with self._lock:
-            return [
-                {
-                    "round": number,
-                    "phase": phase,
-                    "values": {
-                        name: value if math.isfinite(value) else None for name, value in values.items()
-                    },
-                }
-                for (number, phase), values in sorted(self._metrics.values.items())
-            ]
+            for (number, phase), values in sorted(self._metrics.values.items()):
+                finite = {name: value if math.isfinite(value) else None for name, value in values.items()}
+                coverage = self._metrics.coverages[number, phase].to_fields()
+                entry = {"round": number, "phase": phase, "values": finite, **coverage}
+                entries.append(cast(cards.RoundMetrics, entry))
+        return entries
+
+    def list_courses(self) -> divergence.Courses:
+        """Return the losses on the same clusters, for the rounds that had other clusters than the first."""
+        with self._lock:
+            return dict(self._basis.on_same_clusters)
 
     def list_examples(self) -> dict[str, int]:
         """Return the examples of each cluster's last update, for clusters that report them."""
@@ -445,6 +547,7 @@ class Collector:
                         entry.bytes_sent,
                         entry.bytes_received,
                         entry.transfer,
+                        entry.is_member,
                     )
                     for name, entry in sorted(self._clusters.items())
                 },
@@ -453,6 +556,7 @@ class Collector:
                         number,
                         phase,
                         app_metrics.for_status(self._metrics.values[number, phase], self.deciding_metric),
+                        self._metrics.coverages[number, phase],
                     )
                     for number, phase in fresh
                 ),

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable
 
-from coordinator.aggregator import app_run, final_report, progress_collector
+from coordinator.aggregator import app_run, final_report, progress_collector, state_losses
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator.serverapp import (
     model_saving,
@@ -74,6 +74,8 @@ class ResultKeeper:
         if self._is_round_final(finished):
             finished = finished.with_notices(EndingNotice(reason=NoticeReason.ROUND_IS_FINAL))
         notes = [
+            *self._progress.describe_members(),
+            *state_losses.describe_resets(self._progress.reset_variables),
             *self._observer.traps.warnings,
             *self._progress.unchecked,
             *self._describe_masks(finished),

@@ -9,7 +9,7 @@ from __future__ import annotations
 import collections
 import dataclasses
 import enum
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from federation.api import sentences, training
 from federation.models import cards
@@ -99,6 +99,18 @@ def describe_damage(cluster: str) -> str:
         f"The client at {cluster} cannot read the ClientApp's saved state, and its log has the cause. "
         f"Without that state, the model may differ from an unbroken run's. {_ACCEPT}"
     )
+
+
+def describe_resets(variables: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return a sentence about the module variables that restarts have reset, given by cluster."""
+    if not variables:
+        return []
+    names = sorted({name for names in variables.values() for name in names})
+    return [
+        f"A restart of the ClientApp at {sentences.listed(sorted(variables), _NAMED_GROUPS)} has reset "
+        f"{sentences.listed(names, _NAMED_GROUPS)}, which messages had changed. Unless that is only a cache, "
+        "the model may differ from an unbroken run's; keep such values in context.state."
+    ]
 
 
 _WHAT = {

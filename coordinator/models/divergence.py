@@ -1,4 +1,7 @@
-"""Recognises a training whose loss or error has grown without bounds. Pure.
+"""Recognises a training whose losses or errors have all grown without bounds. Pure.
+
+One term of a loss, such as a KL term, may have to rise, so a single one is no sign. Neither is a pooled loss
+that different clusters have measured, so such losses are compared on the same clusters.
 
 Such a training fails with the reason ModelDiverged, unless `spec.model.keep` has stored a sound round. In
 both cases its ending has a notice, and terminal and page say *diverged* in place of the phase. Up to 0.12.0,
@@ -12,14 +15,14 @@ from __future__ import annotations
 import functools
 import math
 import operator
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
 
 from coordinator.models import training_status
 from federation.api import sentences
 from federation.api.fields import metric_directions
 from federation.api.statuses.training_ending import Ending, EndingNotice, NoticeReason
-from federation.models import app_metrics
+from federation.models import app_metrics, figure_coverage
 
 WORD: Final = "Diverged"
 
@@ -36,11 +39,28 @@ _TERMS: Final = frozenset({"loss", "logloss", "mlogloss", "mse", "rmse", "mae", 
 _REASONS: Final = (NoticeReason.LOSS_DIVERGED, NoticeReason.ARRAYS_DIVERGED)
 
 
+class Course(NamedTuple):
+    """A loss in one round, and the first values of the same clusters. Both are pooled alike."""
+
+    first_round: int
+    first: float
+    last: float
+
+
+Courses = Mapping[tuple[int, str], Mapping[str, Course]]
+"""By round and phase, and by loss. Only rounds that had other clusters than the phase's first are listed."""
+
+
 def find(
-    entries: Sequence[training_status.Entry], *, has_known_cause: bool = False, has_first_model: bool = False
+    entries: Sequence[training_status.Entry],
+    courses: Courses | None = None,
+    *,
+    has_known_cause: bool = False,
+    has_first_model: bool = False,
 ) -> EndingNotice | None:
     """Return how a training has diverged; None if it has not. entries: its metrics by round.
 
+    courses: only an aggregator has them. Without them, figures of changing clusters are not compared.
     has_known_cause: a warning follows, and the learning rate is not to blame.
     has_first_model: the training has started from spec.model.from.
     """
@@ -49,19 +69,23 @@ def find(
         by_phase.setdefault(app_metrics.phase_rank(entry["phase"]), []).append(entry)
     # Only the most telling phase that has a loss counts.
     series = next(filter(None, (_list_losses(by_phase[rank]) for rank in sorted(by_phase))), {})
-    for name in sorted(series):
-        if course := _course(series[name], has_first_model):
-            reason = NoticeReason.ARRAYS_DIVERGED if has_known_cause else NoticeReason.LOSS_DIVERGED
-            return EndingNotice(reason=reason, details=f"{name} {course}")
-    return None
+    findings = {name: _judge(name, series[name], courses, has_first_model) for name in sorted(series)}
+    # A loss that was never finite neither shows a divergence nor speaks against it.
+    if any(
+        not finding and math.isfinite(_read(series[name][-1], name)) for name, finding in findings.items()
+    ):
+        return None
+    details = next((f"{name} {finding}" for name, finding in findings.items() if finding), "")
+    reason = NoticeReason.ARRAYS_DIVERGED if has_known_cause else NoticeReason.LOSS_DIVERGED
+    return EndingNotice(reason=reason, details=details) if details else None
 
 
-def _list_losses(entries: Sequence[training_status.Entry]) -> dict[str, list[tuple[int, float]]]:
-    series: dict[str, list[tuple[int, float]]] = {}
+def _list_losses(entries: Sequence[training_status.Entry]) -> dict[str, list[training_status.Entry]]:
+    """Return the entries that have each loss, in the order of their rounds."""
+    series: dict[str, list[training_status.Entry]] = {}
     for entry in sorted(entries, key=operator.itemgetter("round")):
-        for name in filter(_is_loss, entry["values"]):
-            value = entry["values"][name]
-            series.setdefault(name, []).append((entry["round"], math.nan if value is None else float(value)))
+        for name in filter(is_loss, entry["values"]):
+            series.setdefault(name, []).append(entry)
     return series
 
 
@@ -71,17 +95,42 @@ def read(ending: Ending) -> EndingNotice | None:
 
 
 @functools.lru_cache(app_metrics.MAXIMUM_METRICS)
-def _is_loss(name: str) -> bool:
+def is_loss(name: str) -> bool:
     direction = metric_directions.of(name)
     is_minimised = direction.is_known and not direction.is_maximised
     is_of_class = "/" in name or any(character.isdigit() for character in name)
     return is_minimised and not is_of_class and not _TERMS.isdisjoint(metric_directions.terms_in(name))
 
 
-def _course(points: Sequence[tuple[int, float]], has_first_model: bool) -> str:
-    (first_round, first), (last_round, last) = points[0], points[-1]
-    end = f"{sentences.number(last)} in round {last_round}"
-    has_grown = 0 < first * (LATE_GROWTH if has_first_model or first_round > 1 else GROWTH) < last
-    if has_grown or (math.isfinite(first) and not math.isfinite(last)):
-        return f"went from {sentences.number(first)} in round {first_round} to {end}"
-    return f"is {end}" if last >= HUGE else ""
+def _read(entry: training_status.Entry, name: str) -> float:
+    value = entry["values"][name]
+    return math.nan if value is None else float(value)
+
+
+def _judge(
+    name: str, entries: Sequence[training_status.Entry], courses: Courses | None, has_first_model: bool
+) -> str:
+    """Return how a loss has diverged, as a clause; empty if it has not."""
+    start, end = entries[0], entries[-1]
+    pooled = Course(start["round"], _read(start, name), _read(end, name))
+    if math.isfinite(pooled.first) and not math.isfinite(pooled.last):
+        return _describe(pooled, end["round"])
+    factor = LATE_GROWTH if has_first_model or pooled.first_round > 1 else GROWTH
+    course: Course | None = pooled
+    if courses is None:
+        if figure_coverage.KEY in start or figure_coverage.KEY in end:
+            course = None
+    elif (of_round := courses.get((end["round"], end["phase"]))) is not None:
+        course = of_round.get(name)
+    if course is not None:
+        # A cluster that was first drawn when the loss was near 0 must not fail a model that has improved.
+        if course.first_round > pooled.first_round and course.last < pooled.first:
+            factor = LATE_GROWTH
+        if 0 < course.first * factor < course.last:
+            return _describe(course, end["round"]) + ("" if course is pooled else " on the same clusters")
+    return f"is {sentences.number(pooled.last)} in round {end['round']}" if pooled.last >= HUGE else ""
+
+
+def _describe(course: Course, last_round: int) -> str:
+    first, last = sentences.number(course.first), sentences.number(course.last)
+    return f"went from {first} in round {course.first_round} to {last} in round {last_round}"

@@ -20,7 +20,7 @@ from federation.api.statuses import ending_words, older_wording, training_ending
 from federation.api.statuses.reasons import TrainingPhase, TrainingReason
 from federation.api.training import Transfer
 from federation.apps import bundle
-from federation.models import app_metrics, round_history, stored_models
+from federation.models import app_metrics, figure_coverage, round_history, stored_models
 from federation.models.cards import Card
 
 _NO_SETTINGS: Final = ("app", "suspend", "stop", "tracking")
@@ -167,6 +167,26 @@ class Record:
         }
 
     @functools.cached_property
+    def partial_metrics(self) -> Mapping[str, str]:
+        """For each of `metrics` that lacks a member, a text such as `2 of 3 clusters`."""
+        main, partial = self._main_entry, dict[str, str]()
+        for entry in self._entries:
+            is_measured_again = entry["phase"] == "Evaluate" and self.report.sharedModel.get("metrics")
+            if not main or entry["round"] != main["round"] or is_measured_again:
+                continue
+            coverage = figure_coverage.read(entry)
+            prefix = "" if entry["phase"] == main["phase"] else f"{entry['phase']}."
+            partial |= {prefix + name: text for name in entry["values"] if (text := coverage.describe(name))}
+        return partial
+
+    @property
+    def metrics_line(self) -> str:
+        """The main metrics as one line."""
+        is_partial = not self.partial_metrics.keys().isdisjoint(self.main_metrics)
+        coverage = figure_coverage.read(self._main_entry if is_partial else None)
+        return app_metrics.line({name: self.metrics[name] for name in self.main_metrics}, "", coverage)
+
+    @functools.cached_property
     def has_noise(self) -> bool:
         """Whether gates have added privacy noise to their clusters' metrics."""
         if self.training.status.privacy is not None or self.report.privacy:
@@ -215,6 +235,7 @@ class Record:
             "rounds": self.rounds,
             "createdAt": self.training.created_at or "",
             "metrics": dict(self.metrics),
+            "partialMetrics": dict(self.partial_metrics),
             "settings": dict(self.settings),
             "results": str(self.directory or ""),
         }

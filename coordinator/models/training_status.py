@@ -12,7 +12,7 @@ from typing import Any
 from federation.api import meta
 from federation.api import training as training_api
 from federation.api.statuses import failure_text, reasons, training_ending
-from federation.models import app_metrics
+from federation.models import app_metrics, figure_coverage
 
 Status = training_api.FederatedTrainingStatus
 Entry = Mapping[str, Any]
@@ -123,7 +123,8 @@ def number(text: str) -> float:
 def numbers(entry: training_api.MetricsEntry) -> dict[str, Any]:
     """Return the metrics of a status as an `Entry`."""
     values = {name: number(value) for name, value in entry.values.items()}
-    return {"round": entry.round, "phase": str(entry.phase), "values": values}
+    coverage = {figure_coverage.KEY: entry.coverage.stored()} if entry.coverage else {}
+    return {"round": entry.round, "phase": str(entry.phase), "values": values, **coverage}
 
 
 def phase_seconds(status: Status) -> dict[str, float]:
@@ -165,6 +166,16 @@ def metrics(status: Status, deciding: str = "") -> Entry | None:
         # The training's loss would pass for the model's quality.
         entries = [entry for entry in entries if entry["phase"] != training_api.MetricPhase.TRAIN]
     return main_entry(entries, deciding, kept_round)
+
+
+def read_coverage(status: Status, deciding: str = "") -> figure_coverage.Coverage:
+    """Return the coverage of the entry that stands for a training."""
+    return figure_coverage.read(metrics(status, deciding))
+
+
+def describe_entry(entry: Entry, deciding: str = "") -> str:
+    """Return an entry's main figures as one line."""
+    return app_metrics.line(entry["values"], deciding, figure_coverage.read(entry))
 
 
 def main_metric(status: Status, deciding: str = "") -> tuple[str, float] | None:

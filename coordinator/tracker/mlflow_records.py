@@ -1,6 +1,7 @@
 """Converts a training's records to those of MLflow: metrics, parameters, tags and a model's folder. Pure.
 
 Metrics have names such as `evaluate/accuracy` and `clusters/zurich/evaluate/accuracy`, and the round as step.
+A partial figure has a second metric, such as `evaluate/accuracy-coverage`, with its share of the members.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ import yaml
 from coordinator.tracker import model_loader
 from federation.api import sentences
 from federation.apps import lock as locks
-from federation.models import round_history
+from federation.models import figure_coverage, round_history
 from federation.models.cards import Card
 
 RUN_TAG: Final = "hanse.run"
@@ -78,6 +79,11 @@ def values_of(record: round_history.Round) -> dict[str, float]:
     for phase_name, phase in record.phases.items():
         prefix = _PHASES.get(phase_name, phase_name.lower())
         by_key |= {f"{prefix}/{name}": value for name, value in phase.metrics.items()}
+        by_key |= {
+            f"{prefix}/{name}-coverage": phase.coverage.count(name) / phase.coverage.members
+            for name in phase.metrics
+            if phase.coverage.describe(name)
+        }
         for cluster, reply in phase.clusters.items():
             cluster_prefix = f"clusters/{cluster}/{prefix}"
             figures = {"examples": reply.examples, "seconds": reply.seconds, "drift": reply.drift}
@@ -305,8 +311,9 @@ def read_me(card: Card) -> bytes:
     if noisy := (card.get("protection") or {}).get("noise_at"):
         lines.append(f"- noise for differential privacy: added by {', '.join(noisy)}")
     for entry in of_model or entries[-1:]:
+        coverage = figure_coverage.read(entry)
         values = ", ".join(
-            f"{name} {sentences.number(None if value is None else float(value))}"
+            f"{name} {sentences.number(None if value is None else float(value))}{coverage.remark(name)}"
             for name, value in entry["values"].items()
         )
         lines.append(f"- metrics of round {entry.get('round')}: {values} ({entry.get('phase')})")

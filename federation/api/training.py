@@ -291,7 +291,18 @@ class StrategySpec(ApiModel):
 class Clusters(ApiModel):
     """Which clusters take part, and how many."""
 
-    CEL = (Rule("self.maximum >= self.minimum", "maximum must be at least minimum", ".maximum"),)
+    CEL = (
+        Rule(
+            "!has(self.minimum) || self.maximum >= self.minimum",
+            "maximum must be at least minimum",
+            ".maximum",
+        ),
+    )
+
+    @property
+    def required(self) -> int:
+        """The number of clusters that each round needs."""
+        return self.minimum or 1
 
     selector: Annotated[
         meta.LabelSelector,
@@ -302,13 +313,14 @@ class Clusters(ApiModel):
         ),
     ] = meta.LabelSelector()
     minimum: Annotated[
-        int,
-        Field(ge=1, le=MAXIMUM_CLUSTERS),
+        Annotated[int, Field(ge=1, le=MAXIMUM_CLUSTERS)] | None,
         Doc(
-            "is the number of clusters that are required to start, and to complete each round.",
+            "is the number of clusters that are required to start, and to complete each round. If unset, the "
+            "first round waits for every selected cluster that offers the dataset and has not refused, "
+            "unless the training allows dropouts.",
             Change.NEXT_ROUND,
         ),
-    ] = 1
+    ] = None
     maximum: Annotated[
         int,
         Field(ge=1, le=MAXIMUM_CLUSTERS),
@@ -991,8 +1003,8 @@ class FederatedTrainingSpec(ApiModel):
             ".strategy.rounds",
         ),
         Rule(
-            f"!has(self.privacy.secureAggregation) || (self.clusters.minimum >= {MINIMUM_MEMBERS} && "
-            f"self.clusters.minimum <= {MAXIMUM_MEMBERS}) || "
+            "!has(self.privacy.secureAggregation) || (has(self.clusters.minimum) && "
+            f"self.clusters.minimum >= {MINIMUM_MEMBERS} && self.clusters.minimum <= {MAXIMUM_MEMBERS}) || "
             f"(has(self.strategy) && self.strategy.name == '{EVALUATION}')",
             f"secure aggregation needs a clusters.minimum from {MINIMUM_MEMBERS} to {MAXIMUM_MEMBERS}",
             ".clusters.minimum",
@@ -1045,6 +1057,11 @@ class FederatedTrainingSpec(ApiModel):
             or rules.late_replies is LateReplies.NEXT_ROUND
             or (self.strategy is not None and self.strategy.name == "FedBuff")
         )
+
+    @property
+    def awaits_all_clusters(self) -> bool:
+        """Whether the first round waits for every selected cluster that may join."""
+        return self.clusters.minimum is None and not self.allows_dropouts
 
     @property
     def masks_updates(self) -> bool:
@@ -1331,6 +1348,14 @@ class ClusterStatus(StatusModel):
         Annotated[str, Field(max_length=1024)] | None,
         Doc("is a human-readable explanation that includes the next step.", Change.BY_HUB),
     ] = None
+    member: Annotated[
+        bool | None,
+        Doc(
+            "is true once the ServerApp has seen the cluster in its list of nodes. Unless the training "
+            "allows dropouts, it needs each member that is still selected.",
+            Change.BY_HUB,
+        ),
+    ] = None
     round: Annotated[meta.Count | None, Doc("is the round of the cluster's last message.", Change.BY_HUB)] = (
         None
     )
@@ -1370,6 +1395,17 @@ class ClusterStatus(StatusModel):
     ] = None
 
 
+class MetricCoverage(StatusModel):
+    """How many of the training's members have contributed to pooled metrics."""
+
+    members: Annotated[meta.Count, Doc("is the number of members until this round.", Change.BY_HUB)]
+    replied: Annotated[meta.Count, Doc("is the number of members whose reply has counted.", Change.BY_HUB)]
+    by_metric: Annotated[
+        Annotated[dict[str, meta.Count], Field(max_length=64)] | None,
+        Doc("is that number for each metric that some of the replies did not have.", Change.BY_HUB),
+    ] = None
+
+
 class MetricsEntry(StatusModel):
     """The metrics of one phase of one round."""
 
@@ -1380,6 +1416,14 @@ class MetricsEntry(StatusModel):
         Field(max_length=64),
         Doc("are the metrics by name, as decimal numbers.", Change.BY_HUB),
     ] = Field(default_factory=dict)
+    coverage: Annotated[
+        MetricCoverage | None,
+        Doc(
+            "says how many members the metrics cover. It is absent if they cover all, and none of them has "
+            "joined late.",
+            Change.BY_HUB,
+        ),
+    ] = None
 
 
 class ModelStatus(StatusModel):

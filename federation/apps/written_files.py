@@ -20,6 +20,8 @@ from federation.apps import bundle
 
 ARCHIVE = "files.zip"
 """The archive's name beside the stored model."""
+SURPLUS_ARCHIVE = "surplus-files.zip"
+"""Has the files above the limits, which nothing fetches or serves with the model."""
 DIRECTORY = "files"
 """The directory for the files beside a model that was fetched."""
 
@@ -38,13 +40,13 @@ class Packed:
     left_out: tuple[str, ...] = ()
 
     def about_left_out(self) -> str:
-        """Return a sentence about the files above the limits; empty if there are none."""
+        """Describe the files above the limits, without a last full stop; empty if there are none."""
         if not self.left_out:
             return ""
         names = sentences.listed([bundle.shown(name) for name in self.left_out], 1)
         return (
-            f"Of the files that the ServerApp wrote, {names} could not be stored: at "
-            f"most {MAXIMUM_FILES} files with {MAXIMUM_BYTES // 2**20} MiB are."
+            f"The model is incomplete, because it can have at most {MAXIMUM_FILES} files with "
+            f"{MAXIMUM_BYTES // 2**20} MiB. Of the files that the ServerApp wrote, it does not have {names}"
         )
 
 
@@ -92,6 +94,17 @@ def pack(directory: pathlib.Path, packed: Mapping[str, bytes], to: pathlib.Path)
                 ):
                     shutil.copyfileobj(source, sink)
     return Packed(dict(sorted(chosen.items())), tuple(left_out))
+
+
+def move_surplus(directory: pathlib.Path, packed: Packed, to: pathlib.Path) -> None:
+    """Move the files above the limits into an archive, so that the disk need not hold them twice.
+
+    Raises: OSError.
+    """
+    with zipfile.ZipFile(to, "w", strict_timestamps=False) as archive:
+        for name in packed.left_out:
+            archive.write(directory / name, name.encode("utf-8", "backslashreplace").decode())
+            (directory / name).unlink()
 
 
 def _is_text(name: str) -> bool:

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from federation.api import sentences
 from federation.api.fields import metric_directions
+from federation.models import figure_coverage
 
 MAXIMUM_METRICS: Final = 4000
 MAXIMUM_LIST_NUMBERS: Final = 20_000
@@ -85,6 +86,7 @@ class Recorded:
     scalars: Mapping[str, float] = dataclasses.field(default_factory=dict)
     lists: Mapping[str, Sequence[float]] = dataclasses.field(default_factory=dict)
     left_out: str = ""
+    coverage: figure_coverage.Coverage = figure_coverage.FULL
 
 
 def record(values: Mapping[str, object], required: str = "") -> Recorded:
@@ -184,10 +186,15 @@ def confusion_cell(name: str) -> re.Match[str] | None:
     return next((match for match in matches if match and is_confusion_matrix(match[1])), None)
 
 
-def line(values: Mapping[str, Any], deciding: str = "") -> str:
+def line(
+    values: Mapping[str, Any], deciding: str = "", coverage: figure_coverage.Coverage = figure_coverage.FULL
+) -> str:
     """Return `accuracy=0.812 loss=0.430`. values: numbers or decimal strings; None is skipped."""
-    names = [name for name, value in values.items() if value is not None]
-    return " ".join(f"{name}={sentences.number(float(values[name]))}" for name in shown(names, deciding))
+    names = shown([name for name, value in values.items() if value is not None], deciding)
+    figures = {name: f"{name}={sentences.number(float(values[name]))}" for name in names}
+    if len(names) > 1 and len({coverage.count(name) for name in names}) == 1 and coverage.describe(names[0]):
+        return f"{' '.join(figures.values())} (each from {coverage.describe(names[0])})"
+    return " ".join(figure + coverage.remark(name) for name, figure in figures.items())
 
 
 def for_status(scalars: Mapping[str, float], required: str = "") -> dict[str, float]:

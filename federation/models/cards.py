@@ -8,15 +8,27 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
-from typing import Any, TypedDict, cast
+from typing import Any, NotRequired, TypedDict, cast
 
 
 class RoundMetrics(TypedDict):
-    """Holds the metrics of one phase of a round. A value that is not finite is None."""
+    """Holds the metrics of one phase of a round. A value that is not finite is None.
+
+    coverage: see `figure_coverage`.
+    """
 
     round: int
     phase: str
     values: Mapping[str, float | None]
+    coverage: NotRequired[Mapping[str, Any]]
+
+
+class Member(TypedDict, total=False):
+    """Says in how many rounds a cluster's update has counted, and which were the first and the last."""
+
+    first_round: int
+    last_round: int
+    rounds: int
 
 
 class Protection(TypedDict, total=False):
@@ -67,6 +79,7 @@ class Card(TypedDict, total=False):
     """Says where a model comes from.
 
     arrays: see `model_files.describe`. array_names: their order in the app, which JSON objects do not keep.
+    members: each cluster that the ServerApp has seen in its list of nodes.
     files: the files that the ServerApp wrote, with their sizes. They are beside the card in one archive.
     uid: the training's uid, which distinguishes trainings with the same name.
     configuration: what the run consisted of, see coordinator/models/run_record.py.
@@ -92,6 +105,7 @@ class Card(TypedDict, total=False):
     app_digest: str
     dataset: str
     examples: Mapping[str, int]
+    members: Mapping[str, Member]
     metrics: Sequence[RoundMetrics]
     sha256: str
     arrays: Mapping[str, Mapping[str, Any]]
@@ -121,6 +135,7 @@ def without_history() -> Card:
     """Return the empty values for a card that an edge writes. It knows nothing of the hub's rounds."""
     return Card(
         examples={},
+        members={},
         metrics=[],
         files={},
         uid="",

@@ -22,7 +22,7 @@ import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
-from federation.models import app_metrics, metric_noise
+from federation.models import app_metrics, figure_coverage, metric_noise
 
 DIGEST_BYTES: Final = 16
 
@@ -91,6 +91,7 @@ class Phase:
     clusters: Mapping[str, Reply] = dataclasses.field(default_factory=dict)
     lists: Mapping[str, Sequence[float]] = dataclasses.field(default_factory=dict)
     intervals: Mapping[str, metric_noise.Limits] = dataclasses.field(default_factory=dict)
+    coverage: figure_coverage.Coverage = figure_coverage.FULL
 
 
 @dataclasses.dataclass(frozen=True)
@@ -126,7 +127,10 @@ def shortened(record: Round, cause: str, *, only_clusters: bool = False) -> Roun
         }
         metrics = phase.metrics if only_clusters else app_metrics.for_status(phase.metrics)
         lists = phase.lists if only_clusters else {}
-        phases[name] = dataclasses.replace(phase, clusters=clusters, metrics=metrics, lists=lists)
+        coverage = phase.coverage if only_clusters else phase.coverage.restrict_to(metrics)
+        phases[name] = dataclasses.replace(
+            phase, clusters=clusters, metrics=metrics, lists=lists, coverage=coverage
+        )
     if phases == record.phases:
         return record
     subject = "Each cluster's lists" if only_clusters else "Lists"
@@ -240,7 +244,7 @@ def measurements_document(phase: Phase) -> dict[str, Any]:
         document["intervals"] = {name: list(limits) for name, limits in phase.intervals.items()}
     if phase.clusters:
         document["clusters"] = {name: _reply_document(reply) for name, reply in phase.clusters.items()}
-    return document
+    return document | phase.coverage.to_fields()
 
 
 def _reply_document(reply: Reply) -> dict[str, Any]:
@@ -275,6 +279,7 @@ def phase_from(document: Mapping[str, Any]) -> Phase:
         lists=_lists(document.get("lists", {})),
         clusters={name: _reply(reply) for name, reply in document.get("clusters", {}).items()},
         intervals=_intervals(document.get("intervals", {})),
+        coverage=figure_coverage.read(document),
     )
 
 

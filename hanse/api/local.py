@@ -18,7 +18,16 @@ from hanse.common.session import suggestions
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.projects.scaffolding import projects, study_template, templates, text_template
-from hanse.results import earlier_runs, outcomes, rankings, records, run_finder, run_notes, selection
+from hanse.results import (
+    earlier_runs,
+    outcomes,
+    rankings,
+    records,
+    resume_advice,
+    run_finder,
+    run_notes,
+    selection,
+)
 from hanse.simulation import examples, local_run, resuming, summary, sweep_files, sweeps, tracking
 from hanse.simulation.local import checkpoints, repartition, scenario
 
@@ -160,7 +169,8 @@ def _completed(outcome: outcomes.Outcome, finished: Run, directory: Path) -> Run
     if outcome.succeeded:
         return finished
     continuation = [f"to continue: hanse.simulate({str(directory)!r}, resume=True)"]
-    next_steps = continuation if checkpoints.of_run(directory) else []
+    can_resume = checkpoints.of_run(directory) and resume_advice.suggest_command(directory, str(directory))
+    next_steps = continuation if can_resume else []
     if outcome.state == outcomes.INTERRUPTED:
         raise KeyboardInterrupt("; ".join([f"interrupted in round {outcome.rounds}", *next_steps]))
     cause = outcome.message.partition("\n")[0]

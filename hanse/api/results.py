@@ -206,7 +206,7 @@ class Run:
         return vars(self) | {"_predictors": {}}  # they have the app's code
 
     def __repr__(self) -> str:
-        metrics = app_metrics.line({name: self.metrics[name] for name in self._record.main_metrics})
+        metrics = self._record.metrics_line
         return f"<Run {self.name or self.id}: {f'{self.state} {metrics}'.rstrip()}>"
 
     def _history(self) -> list[round_history.Round]:

@@ -79,6 +79,8 @@ def _read_value(path: str, text: str, setting: str) -> object:
     if path.endswith("Seconds") and isinstance(value, str):  # such as 10m; a number needs no unit
         with contextlib.suppress(ValueError):
             value = int(durations.parse(value).total_seconds())
+    if path.startswith("spec.round.") and path.endswith("Fraction") and isinstance(value, int | float):
+        return text.strip()  # a manifest has no floats, so its fractions are strings
     if _keys(path)[-2] in _TEXTS and not isinstance(value, str | None):
         return text.strip()  # 1.10 is no number there
     return value

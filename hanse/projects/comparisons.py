@@ -183,7 +183,7 @@ def _is_refused(training: Training) -> bool:
     """Whether so many edges have refused a waiting training that it cannot start."""
     states = [cluster.state for cluster in training.clusters if cluster.reason not in _NOT_ASKED]
     willing_count = sum(state != reasons.ClusterState.REFUSED for state in states)
-    minimum = training.spec.clusters.minimum
+    minimum = training.spec.clusters.required
     return training.phase == TrainingPhase.WAITING and willing_count < min(minimum, len(states))
 
 

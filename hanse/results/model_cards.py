@@ -11,7 +11,7 @@ from typing import Any
 from coordinator.models import same_clusters
 from coordinator.models.runs import flat
 from federation.api import sentences
-from federation.models import app_metrics, data_use, round_history
+from federation.models import app_metrics, data_use, figure_coverage, round_history
 from federation.models.cards import Card, Parent
 from hanse.common.display import tables
 
@@ -127,6 +127,13 @@ def _evaluation(card: Card) -> round_history.Phase:
 
 def _list_shown_metrics(card: Card) -> dict[str, float | str]:
     measured: dict[str, float | str] = {**metrics(card), **_lists(card)}
+    for entry in card.get("metrics") or ():
+        if entry["round"] != card.get("round"):
+            continue
+        coverage = figure_coverage.read(entry)
+        for name, value in entry["values"].items():
+            if value is not None and (remark := coverage.remark(name)):
+                measured[f"{entry['phase']}.{name}"] = shown(value) + remark
     return {name: value for name, value in measured.items() if not app_metrics.is_auxiliary(name)}
 
 
@@ -181,6 +188,7 @@ def description(title: str, card: Card) -> Iterator[str]:
         "base model": describe_base_models(card),
         "dataset": card.get("dataset"),
         "examples": ", ".join(f"{name} {count}" for name, count in examples.items()),
+        "rounds": _describe_members(card),
         "evaluation": ", ".join(_evaluation(card).clusters),
         "strategy": _pairs(configuration.get("strategy") or {}),
         "run config": _pairs(configuration.get("runConfig") or {}),
@@ -198,6 +206,18 @@ def description(title: str, card: Card) -> Iterator[str]:
         yield tables.table(("METRIC", "VALUE"), [(name, shown(value)) for name, value in measured.items()])
     if left_out := card.get("metrics_left_out"):
         yield tables.plain(left_out)
+
+
+def _describe_members(card: Card) -> str:
+    """Return in which rounds each cluster has trained; empty if all of them have in the same."""
+    members = card.get("members") or {}
+    spans = {
+        name: f"{member['rounds']} ({member['first_round']} to {member['last_round']})"
+        if member["rounds"]
+        else "0"
+        for name, member in members.items()
+    }
+    return ", ".join(f"{name} {span}" for name, span in spans.items()) if len({*spans.values()}) > 1 else ""
 
 
 def describe_base_models(card: Card) -> str:

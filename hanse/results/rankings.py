@@ -161,6 +161,8 @@ class Ranking:
                 f"In {sampled} of {len(keys)} runs, only a sample of the edges has measured {self.metric}. "
                 "That adds chance to the ranking; evaluate on all edges to remove it."
             )
+        elif partial := sum(self.metric in record.partial_metrics for record in self.counted_runs):
+            caveats.append(f"In {partial} of {len(keys)} runs, {self.metric} does not cover all edges.")
         return caveats
 
     def describe_left_out(self) -> list[str]:

@@ -15,7 +15,7 @@ from coordinator.models import divergence
 from coordinator.models.runs import Record
 from federation.api import sentences
 from federation.api.fields import metric_directions
-from hanse.common.display import tables
+from hanse.common.display import noise_intervals, tables
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.results import model_cards, setting_paths
@@ -196,6 +196,14 @@ def cell(record: Record, column: str) -> str:
     """Return a value for people. Metrics are rounded and settings are not."""
     value = record.shown_state if column == "state" else value_of(record, column)
     return model_cards.shown(value, is_exact=column not in record.metrics)
+
+
+def labelled_cell(record: Record, column: str) -> str:
+    """Return a value for a table of runs, with what a reader must know about a figure."""
+    text, partial = cell(record, column), record.partial_metrics.get(column)
+    if text and partial:
+        text += f" ({partial})"
+    return text + noise_intervals.label_metric(record, column)
 
 
 def find_column(typed: str, records: Sequence[Record], option: str) -> str:

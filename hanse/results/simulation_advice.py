@@ -71,4 +71,8 @@ def _describe_condition(condition: meta.Condition, status: Status) -> str:
     if not is_failed or status.ending is None or condition.type not in _REPEAT_THE_FAILURE:
         return _MESSAGES.get(condition.reason, condition.message)
     _, line_break, traceback = condition.message.partition("\n")
+    # Only a simulation of processes stores its model in a directory, and only that kind has checkpoints.
+    has_checkpoint = status.model is not None and status.model.uri.startswith("file://")
+    if has_checkpoint and status.ending.retry_round is not None:
+        return ending_words.render_resumable(status.ending, condition.reason) + line_break + traceback
     return ending_words.render(status.ending, ending_words.RESTART_OF_SIMULATION) + line_break + traceback

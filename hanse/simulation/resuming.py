@@ -10,7 +10,7 @@ from coordinator.models import training_status
 from federation.api import sentences, training
 from hanse.common.session import suggestions
 from hanse.common.session.errors import SimulationError
-from hanse.results import earlier_runs, live_status, outcomes
+from hanse.results import earlier_runs, live_status, outcomes, resume_advice
 from hanse.simulation import learning_rates
 from hanse.simulation.local import checkpoints, fingerprints, first_models, killed_runs, scenario
 
@@ -142,10 +142,10 @@ def _new_run(run: Path, request: checkpoints.Request) -> str:
 
 
 def next_command(run: Path, request: checkpoints.Request) -> str:
-    """Return the command that continues an unfinished run; empty if the run has reached nothing."""
+    """Return the command that continues an unfinished run; empty if there is none."""
     if checkpoints.of_run(run) is None:
         return from_its_model(run, request)
-    return suggestions.command("simulate", "--resume", shlex.quote(str(run)))
+    return resume_advice.suggest_command(run, str(run))
 
 
 def from_its_model(run: Path, request: checkpoints.Request, program: str = "") -> str:

@@ -23,7 +23,14 @@ from federation.api.statuses.reasons import ClusterState, TrainingPhase
 from federation.api.statuses.training_ending import NoticeReason
 from federation.api.statuses.training_privacy import NoiseSharing
 from federation.apps import pretrained_files
-from federation.models import app_metrics, data_use, round_history, stored_models, withheld_data
+from federation.models import (
+    app_metrics,
+    data_use,
+    figure_coverage,
+    round_history,
+    stored_models,
+    withheld_data,
+)
 from hanse.common.display import curve, failure_report, noise_intervals, r2_range, wrapping
 from hanse.common.session import suggestions
 from hanse.results import outcomes, personalization, records
@@ -212,8 +219,8 @@ def _lines(
                 name: f" (round {number})" for name, (number, _) in last.items() if number < run.report.rounds
             }
             values = "  ".join(
-                f"{name} {sentences.number(value)}{remarks.get(name, '')}"
-                for name, (_, value) in last.items()
+                _describe_figure(run, phase, name, number, value) + remarks.get(name, "")
+                for name, (number, value) in last.items()
             )
             if phase == "Train":
                 values += "  (in training)"
@@ -225,7 +232,7 @@ def _lines(
     yield from _describe_noise(run)
     kept_round = run.report.kept_round
     if kept_values := [
-        f"{name} {sentences.number(value)}"
+        _describe_figure(run, _drawn_phase(run), name, number, value)
         for name in series
         for number, value in series[name][:-1]
         if number == kept_round
@@ -248,6 +255,11 @@ def _lines(
     else:
         yield "time", f"{seconds['total']:.1f} s, without a round"
     yield from (("gate", finding) for finding in gate_findings.of_run(run.files))
+
+
+def _describe_figure(run: Record, phase: str, name: str, number: int, value: float) -> str:
+    entries = (entry for entry in run.report.metrics if (entry["round"], entry["phase"]) == (number, phase))
+    return f"{name} {sentences.number(value)}{figure_coverage.read(next(entries, None)).remark(name)}"
 
 
 def _drop_details(use: data_use.DataUse) -> data_use.DataUse:

@@ -30,13 +30,12 @@ from federation.api.statuses import ending_words
 from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.apps.errors import AppError
-from federation.models import app_metrics
 from federation.system import operating_system, scratch
 from hanse.common.display import failure_report, view
 from hanse.common.session import suggestions
 from hanse.common.session.errors import Error, Interrupted, Refused
 from hanse.common.session.session import Session
-from hanse.results import rankings, records, run_notes, selection, setting_paths
+from hanse.results import rankings, records, resume_advice, run_notes, selection, setting_paths
 from hanse.simulation import app_environments, local_run, sweep_settings, tracking
 from hanse.simulation.local import checkpoints, engine, fingerprints, pools, preflight, repartition, scenario
 
@@ -237,7 +236,7 @@ class Sweep:
         if (record := trial.record) is None:
             return
         ended = sum(peer.record is not None for peer in self.trials)
-        metrics = app_metrics.line({name: record.metrics[name] for name in record.main_metrics})
+        metrics = record.metrics_line
         result = metrics if metrics and record.has_run_all_rounds else record.state
         warning = " (diverged)" if record.shown_state != record.state else ""
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
@@ -361,5 +360,7 @@ def problems(sweep: Sweep) -> Iterator[tuple[str, str]]:
     for sentence in sweep.ranking.describe_caveats():
         yield "note", sentence
     for record in ended:
-        if record.directory and checkpoints.of_run(record.directory):
-            yield "continue", suggestions.command("simulate", "--resume", shlex.quote(record.run))
+        if record.directory is None or checkpoints.of_run(record.directory) is None:
+            continue
+        if command := resume_advice.suggest_command(record.directory, record.run):
+            yield "continue", command

@@ -7,7 +7,6 @@ import dataclasses
 import itertools
 import json
 import os
-import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
@@ -19,7 +18,7 @@ from federation.api.statuses.reasons import TrainingPhase
 from federation.models import round_history
 from hanse.common.display import log_lines
 from hanse.common.session import suggestions
-from hanse.results import earlier_runs, live_status, outcomes, records, run_notes
+from hanse.results import earlier_runs, live_status, outcomes, records, resume_advice, run_notes
 from hanse.simulation.local import checkpoints
 from hanse.ui import failure_cards, round_table, source, trainings
 
@@ -204,7 +203,7 @@ def suggest_resume(directory: Path) -> str:
     """Return the command that continues an unfinished run; empty if the run has no checkpoint."""
     if checkpoints.of_run(directory) is None:
         return ""
-    return suggestions.command("simulate", "--resume", shlex.quote(str(directory.resolve())))
+    return resume_advice.suggest_command(directory, str(directory.resolve()))
 
 
 @dataclasses.dataclass(frozen=True)

@@ -19,7 +19,7 @@ from federation.api import cluster as cluster_api
 from federation.api import meta, sentences
 from federation.api.statuses import ending_words, failures, reasons
 from federation.api.training import ClusterStatus, RoundStatus
-from federation.models import app_metrics, stored_models
+from federation.models import app_metrics, figure_coverage, stored_models
 from federation.models.cards import Card
 from hanse.common.display import class_metrics, failure_report, noise_intervals
 from hanse.hub.administration import clusters as hub_clusters
@@ -143,6 +143,7 @@ def summary(entry: Entry) -> dict[str, Any]:
         "lossCourse": divergence.details if divergence else "",
         "divergenceAdvice": ending_words.describe_divergence(divergence) if divergence else "",
         "hasNoise": entry.record.has_noise,
+        "partial": _list_partial_figures(entry),
         "unevaluated": training_status.unevaluated(training.status),
         "message": message.partition("\n")[0] or training.message,
         "cause": next((cause.line() for cause in _causes(entry)), ""),
@@ -290,6 +291,18 @@ def _model(entry: Entry) -> dict[str, Any] | None:
         "examples": examples,
         "arrays": {name: array.get("shape") for name, array in (card.get("arrays") or {}).items()},
         "versions": (card.get("configuration") or {}).get("versions") or {},
+    }
+
+
+def _list_partial_figures(entry: Entry) -> dict[str, str]:
+    """Return a text such as `2 of 3 clusters` for each series whose result lacks a member."""
+    main = training_status.metrics(entry.training.status, entry.training.deciding_metric)
+    return {
+        f"{measured['phase']}/{name}": text
+        for measured in entry.training.metric_entries
+        if main and measured["round"] == main["round"]
+        for name in measured["values"]
+        if (text := figure_coverage.read(measured).describe(name))
     }
 
 

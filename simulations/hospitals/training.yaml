@@ -16,4 +16,3 @@ spec:
     minimum: 3
   round:
     deadlineSeconds: 60
-    minimumFraction: "0.5"  # without this, the training needs every hospital in every round

@@ -29,22 +29,30 @@ class Shape:
     """A training: how many edges and rounds, and how large its model is.
 
     declared: the manifest names the strategy, and with it the rounds, which can be raised then.
+    sampled: each round asks all edges but one, which the strategy draws.
     """
 
     edges: int
     rounds: int
     model_bytes: int
     declared: bool = False
+    sampled: bool = False
+
+    @property
+    def asked(self) -> int:
+        """How many edges get each message."""
+        return self.edges - self.sampled
 
     @property
     def calls(self) -> int:
         """How often the clients' apps are called, all together."""
-        return 2 * self.edges * self.rounds
+        return 2 * self.asked * self.rounds
 
 
 SMALL = Shape(2, 3, 700_000)
 WIDE = Shape(3, 3, 700_000)
 LARGE = Shape(2, 3, 5_000_000)
+SAMPLED = Shape(3, 4, 700_000, sampled=True)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -95,7 +103,8 @@ class Plan:
     relies_on_members: bool = False
 
     def __str__(self) -> str:
-        return described(map(str, self.faults), snapshots=self.snapshots)
+        sampling = ["with sampling"] if self.shape.sampled else []
+        return described([*map(str, self.faults), *sampling], snapshots=self.snapshots)
 
     @property
     def edits(self) -> bool:
@@ -154,6 +163,8 @@ def draw(seed: int, *, disks: bool = True, relies_on_members: bool = False) -> P
     """
     rng = random.Random(seed)
     shape = LARGE if seed % 10 == 0 else rng.choices((SMALL, WIDE), (3, 1))[0]
+    if shape != LARGE and seed % 3 == 0:
+        shape = SAMPLED
     number = rng.choices((1, 2, 3), (6, 3, 1))[0]
     kinds = [kind for kind in _KINDS if disks or kind is not _disk]
     faults: list[Fault] = []
@@ -313,7 +324,7 @@ def _link(rng: random.Random, shape: Shape) -> list[Fault]:
     how = rng.choices(("cut", "cut-at-byte", "delay", "half-open", "forget", "double"), (3, 4, 2, 2, 1, 2))[0]
     if how == "cut-at-byte":
         return [
-            Fault("link", link, how, value=rng.randint(1, shape.model_bytes * shape.edges * shape.rounds))
+            Fault("link", link, how, value=rng.randint(1, shape.model_bytes * shape.asked * shape.rounds))
         ]
     value = {"delay": round(rng.uniform(0.01, 0.1), 3), "half-open": round(rng.uniform(0.5, 5.0), 2)}
     return [Fault("link", link, how, value=value.get(how, 0), **_instant(rng, shape))]

@@ -73,7 +73,7 @@ class Runner:
     async def _reference(self, shape: faults.Shape, slot: int) -> judging.Reference:
         async with self._reference_locks.setdefault(shape, asyncio.Lock()):
             if shape not in self._references:
-                how = "-declared" if shape.declared else ""
+                how = ("-declared" if shape.declared else "") + ("-sampled" if shape.sampled else "")
                 places = self._places(f"undisturbed-{shape.edges}-{shape.rounds}-{shape.model_bytes}{how}")
                 observed = await self._play(places, faults.Plan(0, shape), slot)
                 try:

@@ -83,6 +83,7 @@ def write(places: Places, shape: faults.Shape) -> scenario.Scenario:
             "runConfig": {
                 "num-server-rounds": shape.rounds,
                 "model-bytes": shape.model_bytes,
+                "fraction": _fraction(shape),
                 "calls": str(places.calls),
             },
         },
@@ -93,7 +94,9 @@ def write(places: Places, shape: faults.Shape) -> scenario.Scenario:
         "client": {"maximumRestarts": MAXIMUM_RESTARTS},
     }
     if shape.declared:
-        spec["strategy"] = {"name": "FedAdam", "rounds": shape.rounds, "parameters": STRATEGY_PARAMETERS}
+        fractions = dict.fromkeys(("fraction-train", "fraction-evaluate"), _fraction(shape))
+        parameters = STRATEGY_PARAMETERS | fractions
+        spec["strategy"] = {"name": "FedAdam", "rounds": shape.rounds, "parameters": parameters}
     clusters = [written.resource("EdgeCluster", name, None, {"acceptance": "Accepted"}) for name in names]
     directory.mkdir(parents=True)
     written.write(
@@ -134,12 +137,15 @@ def arrays():
     return first_model({model_bytes})
 """
 STRATEGY_PARAMETERS = {
-    "fraction-train": 1.0,
-    "fraction-evaluate": 1.0,
     "min-available-nodes": 2,
     "initial-arrays": "counting.declared:arrays",
 }
 """What the ServerApp says to its FedAdam, for the manifest that names it."""
+
+
+def _fraction(shape: faults.Shape) -> float:
+    """Flower rounds the size of a sample down."""
+    return (shape.asked + 0.5) / shape.edges if shape.sampled else 1.0
 
 
 def _app(places: Places, shape: faults.Shape) -> Path:

@@ -36,6 +36,7 @@ class Round:
     replies: dict[int, events.Verdict] = dataclasses.field(default_factory=dict)
     counted: list[int] | None = None
     is_unsent: bool = False
+    listed: frozenset[str] = frozenset()
 
 
 @dataclasses.dataclass
@@ -223,6 +224,7 @@ class Aggregator:
         rounds = self.journal.rounds
         if rounds:
             known = [events.RosterEntry(node, name) for node, name in self.journal.clusters.items()]
+            known = [entry for entry in known if entry.cluster in rounds[-1].listed]
             self.handle.resume(known, len(rounds))
         else:
             self._read_first_model()
@@ -234,8 +236,14 @@ class Aggregator:
             while len(nodes := self.handle.list_nodes()) < self.spec.app.run_config["min-nodes"]:
                 await asyncio.sleep(1)
             self.journal.clusters.update(nodes)
-            asked = {node: f"{len(rounds) + 1}-{self.journal.number}-{node}" for node, _ in nodes}
-            rounds.append(Round(asked, self.world.loop.time()))
+            names = sorted(name for _, name in nodes)
+            drawn = [names[len(rounds) % len(names)]] if self.spec.app.run_config.get("samples") else names
+            asked = {
+                node: f"{len(rounds) + 1}-{self.journal.number}-{node}"
+                for node, name in nodes
+                if name in drawn
+            }
+            rounds.append(Round(asked, self.world.loop.time(), listed=frozenset(names)))
             await self._play(again=False)
         self.progress.record_metrics(ROUNDS, "Evaluate", {"accuracy": self.spec.app.run_config["accuracy"]})
         self.handle.finish()

@@ -1,6 +1,8 @@
 """What must hold of a world, whatever has happened to it. Each law raises AssertionError."""
 
 import hashlib
+import itertools
+import re
 
 from coordinator.models import training_status
 from coordinator.models.training_view import Training
@@ -99,6 +101,21 @@ async def completed_equals_an_undisturbed_run(world: World) -> None:
                 )
 
 
+async def completed_had_every_member(world: World) -> None:
+    """Law 1. Without dropouts, a training completes only with the undisturbed model: each round has sampled
+    from all members and has every reply, and without a minimum the first one has waited for every edge.
+    """
+    for training, model in await _completed_models(world):
+        is_excused = world.faults_of(training) & {"deselected", "older export"}
+        if is_excused or training.uid in world.memory.with_dropouts:
+            continue
+        rounds = world.journals[model.journal].rounds
+        assert world.memory.awaited[training.uid] <= rounds[0].listed, _story(training)
+        for earlier, later in itertools.pairwise(rounds):
+            assert earlier.listed <= later.listed, _story(training)
+        assert [len(updates) for updates in model.updates] == [len(played.asked) for played in rounds]
+
+
 async def stored_models_never_change(world: World) -> None:
     """Law 2. A URL has one content for ever, and the model that was stored last under a name is there."""
     newest = {file.parents[1]: file for file in world.memory.models}
@@ -193,7 +210,7 @@ async def standstill_is_shown(world: World) -> None:
         rounds = aggregator.journal.rounds
         # A round that has begun needs only the clusters that it has asked.
         is_in_round = bool(rounds) and rounds[-1].counted is None
-        assert is_in_round or _able_count(world, training) >= _spec(training).clusters.minimum, _story(
+        assert is_in_round or _able_count(world, training) >= _spec(training).clusters.required, _story(
             training
         )
 
@@ -245,7 +262,7 @@ async def nothing_is_left_beside_the_data(world: World) -> None:
 def _waits_only_for_slots(world: World, training: Training) -> bool:
     reasons = {entry.reason for entry in training.clusters} - {"NotSelected"}
     is_queued = training.phase == "Waiting" and reasons == {"TooManyTrainings"}
-    has_enough = _able_count(world, training) >= _spec(training).clusters.minimum
+    has_enough = _able_count(world, training) >= _spec(training).clusters.required
     return is_queued and has_enough and not _hub_obstacles(world, training)
 
 
@@ -306,6 +323,7 @@ async def pod_starts_are_bounded(world: World) -> None:
 ALL = (
     completed_had_its_quorum,
     completed_equals_an_undisturbed_run,
+    completed_had_every_member,
     stored_models_never_change,
     services_keep_their_best_model,
     needed_trainings_stay,
@@ -343,14 +361,14 @@ async def trainings_recover(world: World) -> None:
 def _needs_a_decision(world: World, training: Training) -> bool:
     """Judge by the world and the spec, because a training that is stuck may show any reason."""
     spec = _spec(training)
-    needed = max(spec.clusters.minimum, spec.app.run_config["min-nodes"])
+    needed = max(spec.clusters.required, spec.app.run_config["min-nodes"])
     able = min(_able_count(world, training), spec.clusters.maximum or len(world.edges))
     # A round may still count on an edge that its owner or the team has taken away.
     has_lost_edge = any(not _can_take_part(world, training, edge) for edge in world.edges.values())
     return (
         spec.suspend
         or able < needed
-        or (has_lost_edge and bool(training.current_round))
+        or (has_lost_edge and (bool(training.current_round) or spec.awaits_all_clusters))
         or pods.exceeds_quota(spec.server.resources.requests)
         or training_status.explanation(training.status).reason in DECISIONS
     )
@@ -411,6 +429,8 @@ async def _take_advice(world: World, training: Training) -> None:
     elif not await _help_clusters(world, training):
         if "spec.round.minimumFraction" in why.message:
             await world.edit(place, {"round": {"minimumFraction": "0"}, "clusters": {"minimum": 1}})
+        elif advised := re.search(r"set spec.clusters.minimum to (\d+)", why.message):
+            await world.edit(place, {"clusters": {"minimum": int(advised[1])}})
         elif "lower spec.clusters.minimum" in why.message:
             await world.edit(place, {"clusters": {"minimum": max(_able_count(world, training), 1)}})
 

@@ -14,6 +14,7 @@ from tests.sequences import clock, edges, hub, laws, world
 
 PLACES = st.sampled_from([world.FIRST, world.SECOND, world.TUNED])
 EDGES = st.sampled_from(world.EDGES)
+MINIMUMS = st.none() | st.integers(1, 3)
 SECONDS = st.sampled_from([25, 1, 70])
 """In the middle of a training, before the operation has had its effect, and long enough for law 5."""
 
@@ -95,16 +96,20 @@ class Federation(stateful.RuleBasedStateMachine):
     @stateful.initialize(
         edge_count=st.integers(1, 3),
         asks_owner=st.booleans(),
-        minimum=st.integers(1, 3),
+        minimum=MINIMUMS,
+        samples=st.booleans(),
         slots=st.sampled_from([None, 1]),
         faults_stop=st.booleans(),
         idle_seconds=st.sampled_from([None, 5]),
         seconds=SECONDS,
     )
-    def begin(self, edge_count, asks_owner, minimum, slots, faults_stop, idle_seconds, seconds) -> None:
+    def begin(
+        self, edge_count, asks_owner, minimum, samples, slots, faults_stop, idle_seconds, seconds
+    ) -> None:
         self.faults_stop, self.world.idle_seconds = faults_stop, idle_seconds
+        self.world.samples, minimum = samples, minimum and min(minimum, edge_count)
         self.sequence.begin(edge_count=edge_count, asks_owner=asks_owner, slots=slots)
-        self.step(self.world.apply(world.FIRST, minimum=min(minimum, edge_count), min_nodes=1), seconds)
+        self.step(self.world.apply(world.FIRST, minimum=minimum, min_nodes=1), seconds)
         self.step(self.world.export(), 0)
 
     def teardown(self) -> None:
@@ -118,7 +123,7 @@ class Federation(stateful.RuleBasedStateMachine):
 
     # -- teams
 
-    @stateful.rule(place=PLACES, minimum=st.integers(1, 3), min_nodes=st.integers(1, 2), seconds=SECONDS)
+    @stateful.rule(place=PLACES, minimum=MINIMUMS, min_nodes=st.integers(1, 2), seconds=SECONDS)
     def apply(self, place, minimum, min_nodes, seconds) -> None:
         """Apply a training. One that has ended is deleted and created again."""
 

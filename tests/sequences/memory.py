@@ -24,7 +24,7 @@ class Quorum:
     until: float = math.inf
 
     def needed(self, asked: int) -> int:
-        return max(self.minimum, math.ceil(self.fraction * asked))
+        return max(min(self.minimum, asked), math.ceil(self.fraction * asked))
 
 
 @dataclasses.dataclass
@@ -47,13 +47,17 @@ class Memory:
     served_accuracy: dict[Place, float] = dataclasses.field(default_factory=dict)
     removed: set[Place] = dataclasses.field(default_factory=set)
     """Trainings that a user or an older export has removed."""
+    awaited: dict[str, set[str]] = dataclasses.field(default_factory=dict)
+    """By the uid of a run that has never had a minimum, the edges that its first round must have."""
+    with_dropouts: set[str] = dataclasses.field(default_factory=set)
+    """The uids of the runs whose spec has allowed dropouts at some time."""
     violations: list[str] = dataclasses.field(default_factory=list)
     """What has broken a law between two checks."""
 
     def note_spec(self, training: Training, now: float) -> None:
         history = self.quorums[training.namespace, training.name]
         fraction = fractions.Fraction(training.stored_spec.get("round", {}).get("minimumFraction", "0"))
-        quorum = Quorum(training.stored_spec["clusters"]["minimum"], fraction, now)
+        quorum = Quorum(training.spec.clusters.required, fraction, now)
         if history and (history[-1].minimum, history[-1].fraction) == (quorum.minimum, quorum.fraction):
             return
         if history:

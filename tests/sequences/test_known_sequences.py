@@ -364,3 +364,55 @@ def test_edges_keep_their_state_until_the_status_has_recorded_the_end(story: Sto
     assert story.training.phase == "Waiting" and uid in kiel.saved_states
     story.step(None, 2 * world.API_FAULT_SECONDS)
     assert story.shown == ("Completed", "AllRoundsDone") and uid not in kiel.saved_states
+
+
+def _list_updates(story: Story) -> list[list[str]]:
+    return [sorted(updates) for updates in story.world.journals[-1].updates()]
+
+
+def test_the_first_round_waits_for_a_late_approval(story: Story) -> None:
+    story.begin(edge_count=3, asks_owner=True)
+    story.step(story.world.apply(FIRST, minimum=None, min_nodes=1), 700)
+    assert story.shown == ("Waiting", "WaitingForClusters")
+    assert "waiting for basel (ApprovalNeeded)" in story.message
+    story.completes_after_the_advised_steps()
+    assert _list_updates(story) == [["basel", "kiel", "riga"]] * aggregators.ROUNDS
+
+
+def _fail_at_kiel(story: Story, minimum: int) -> None:
+    story.begin(edge_count=3)
+    story.step(story.world.apply(FIRST, minimum=minimum, min_nodes=1), 1)
+    while not story.world.journals or not story.world.journals[-1].updates():
+        story.step(None, 1)
+    story.world.edges["kiel"].fault = "fails"
+    story.step(None, 120)
+    assert story.shown == ("Failed", "ClientAppFailed")
+
+
+@pytest.mark.parametrize("how", ["restart_coordinator", "export_and_import", "restore_like_velero"])
+def test_a_retry_waits_for_a_member_that_sampling_has_not_drawn(story: Story, how: str) -> None:
+    story.world.samples = True
+    _fail_at_kiel(story, minimum=2)
+    story.world.edges["kiel"].fault, story.world.edges["riga"].is_cut_off = "", True
+    story.step(getattr(story.world, how)(1), 20)
+    story.step(story.world.retry(FIRST), 400)
+    assert story.shown == ("Waiting", "WaitingForClusters") and "waiting for riga." in story.message
+    story.completes_after_the_advised_steps()
+    assert _list_updates(story) == [["basel"], ["kiel"], ["riga"], ["basel"]]
+
+
+@pytest.mark.parametrize(
+    ("minimum", "advice"), [(1, '"0.5" before'), (3, '"0.5" and spec.clusters.minimum to 2 before')]
+)
+def test_the_advised_dropouts_keep_the_rounds(story: Story, minimum: int, advice: str) -> None:
+    _fail_at_kiel(story, minimum)
+    steps = "hanse trainings retry", f"set spec.round.minimumFraction to {advice}", "delete the training"
+    places = [story.message.index(step) for step in steps]
+    assert places == sorted(places)
+
+    change = {"round": {"minimumFraction": "0.5"}, "clusters": {"minimum": min(minimum, 2)}}
+    story.step(story.world.edit(FIRST, change), 1)
+    story.step(story.world.retry(FIRST), 200)
+
+    assert story.shown == ("Completed", "AllRoundsDone"), story.message
+    assert _list_updates(story)[0] == ["basel", "kiel", "riga"]

@@ -41,6 +41,9 @@ class World:
         self.loop, self.now, self.directory = loop, loop.unix_time, directory
         self.edges: dict[str, edges.Edge] = {}
         self.idle_seconds: int | None = None
+        self.samples = False
+        """Whether the apps ask one edge after the other, instead of all in each round."""
+        self._offering: set[str] = set()
         self.server_fault = ""
         self.services: set[Place] = set()
         self.journals: list[aggregators.Journal] = []
@@ -104,8 +107,13 @@ class World:
             faults.add("edge away")
         for fault in faults:
             self.note_fault(fault)
+        present = {name for name, edge in self.edges.items() if edge.has_agent and edge.has_dataset}
         for training in await self.trainings():
             self.memory.note_spec(training, self.loop.time())
+            awaited = self.memory.awaited.setdefault(training.uid, set(self._offering))
+            awaited &= present if "minimum" not in training.stored_spec["clusters"] else set()
+            if "minimumFraction" in training.stored_spec["round"]:
+                self.memory.with_dropouts.add(training.uid)
             age = self.now() - self.memory.began_after.setdefault(
                 training.uid, self._looked_at or clock.START
             )
@@ -118,6 +126,11 @@ class World:
             if any(clusters.get("selector", {}).values()) or clusters.get("maximum", 3) < len(EDGES):
                 suffered.add("deselected")
         self._looked_at = self.now()
+        self._offering = {
+            cluster["metadata"]["name"]
+            for cluster in (await self.hub.api.list(edge_clusters.KIND)).items
+            if cluster.get("status", {}).get("datasets") and cluster["metadata"]["name"] in present
+        }
 
     def note_fault(self, fault: str) -> None:
         for suffered in self.memory.suffered.values():
@@ -150,14 +163,15 @@ class World:
 
     # -- a team
 
-    async def apply(self, place: Place, *, minimum: int, min_nodes: int, **spec) -> None:
+    async def apply(self, place: Place, *, minimum: int | None, min_nodes: int, **spec) -> None:
         source = {"image": {"clientApp": "app:client", "serverApp": "app:server"}}
+        run_config = {"min-nodes": min_nodes, "accuracy": 0.9, "samples": self.samples}
         manifest = resources.training(
             place[1],
             place[0],
-            app={"source": source, "runConfig": {"min-nodes": min_nodes, "accuracy": 0.9}},
+            app={"source": source, "runConfig": run_config},
             dataset=edges.DATASET,
-            clusters={"minimum": minimum},
+            clusters={} if minimum is None else {"minimum": minimum},
             round={"deadlineSeconds": DEADLINE_SECONDS},
             client={"resources": {"limits": {"memory": "1Gi"}}},
             server={"image": hub.IMAGE},
@@ -181,7 +195,7 @@ class World:
         """Patch a training's spec, unless the API server would refuse the result."""
         resource = await self.hub.api.get(KIND, place[1], place[0])
         clusters = resource["spec"]["clusters"] | change.get("clusters", {})
-        if clusters["minimum"] <= (clusters.get("maximum") or training_api.MAXIMUM_CLUSTERS):
+        if clusters.get("minimum", 1) <= (clusters.get("maximum") or training_api.MAXIMUM_CLUSTERS):
             await self.hub.api.patch(KIND, place[1], place[0], {"spec": change})
 
     async def retry(self, place: Place) -> None:

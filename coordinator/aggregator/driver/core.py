@@ -80,6 +80,9 @@ class Driver:
     def handle(self, *new_events: events.Event) -> None:
         """Pass events to the state machine, and carry out its instructions."""
         self.revision += 1
+        for event in new_events:
+            if isinstance(event, events.RosterChanged):
+                self._progress.selected_clusters = {entry.cluster for entry in event.roster}
         transfer_events, self._transfer_events = self._transfer_events, {}
         for instruction in self._machine.handle(*transfer_events.values(), *new_events):
             self._execute(instruction)
@@ -170,13 +173,18 @@ class Driver:
             self.clock.now(),
         )
         arrivals = (
-            events.ReplyArrived(reply.message_id, node, reply.verdict, now)
+            self._describe_reply(reply.message_id, node, reply.verdict, now)
             for node, reply in batch.recorded_replies
         )
         self.handle(self._describe_batch(batch, now), *arrivals)
         has_ended_training = was_running and self.mailbox.early_end is not None
         if has_ended_training and not batch.is_resent and self._links.sent_count == sent_before:
             self.unsent_batch = batch.batch_id
+
+    def _describe_reply(
+        self, message_id: str, node: int, verdict: events.Verdict, now: float
+    ) -> events.ReplyArrived:
+        return events.ReplyArrived(message_id, node, verdict, now, self._links.ledger.may_be_too_small(node))
 
     def _describe_batch(self, batch: payloads.Batch, now: float) -> events.BatchPushed:
         unix_now = self.clock.unix_now()
@@ -217,12 +225,15 @@ class Driver:
         self.admission.start_time_limits(will_resend)
         self.stragglers.restore(late_messages)
         late_events = tuple(late.to_event() for late in late_messages)
+        self._progress.add_members(entry.cluster for entry in roster)
         self.handle(events.Resumed(tuple(roster), round_number, self.clock.now(), late_events))
         self._end_if_state_is_lost()  # a retry alone does not accept an earlier loss
 
     def list_nodes(self, *, aside: bool) -> list[tuple[int, str]]:
         self.handle(events.NodesAsked(self.clock.now(), aside))
-        return [(node, self._machine.cluster(node)) for node in sorted(self._machine.nodes())]
+        nodes = [(node, self._machine.cluster(node)) for node in sorted(self._machine.nodes())]
+        self._progress.add_members(cluster for _, cluster in nodes)
+        return nodes
 
     def report_fault(self, node: int, round_number: int, reason: reasons.ClusterReason, why: str) -> None:
         is_excluded = reason is reasons.ClusterReason.NOT_A_MEMBER
@@ -319,7 +330,7 @@ class Driver:
         if self.mailbox.early_end is None:
             # A late reply may settle the node's next message, which then becomes the one to finish.
             self.stragglers.forget_finishing(wire_id, node)
-        self.handle(events.ReplyArrived(message_id, node, reply.verdict, self.clock.now()))
+        self.handle(self._describe_reply(message_id, node, reply.verdict, self.clock.now()))
         self.stragglers.forget_missed(message_id, node)
         if was_awaited and isinstance(reply.verdict, events.Refused):
             self._end_if_refusal_is_fatal(node, f"its update was refused, {reply.verdict.message}")

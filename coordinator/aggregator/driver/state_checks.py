@@ -44,6 +44,7 @@ class StateChecks:
         self._progress.set_state_losses(ledger.losses())
         self._progress.reset_variables = ledger.list_reset_variables()
         self._progress.evaluated_with_state = ledger.list_evaluated_with_state()
+        self._progress.filtered_nodes = ledger.list_filtered_nodes()
 
     def note_reset_variables(self, node: int, names: Iterable[str]) -> None:
         if self._links.ledger.note_reset_variables(node, self._machine.cluster(node), names):
@@ -76,6 +77,9 @@ class StateChecks:
             self._report_loss(node, part, kind)
         had_state = any(mark.part == state_marks.STATE and mark.before for mark in header.state_marks)
         is_evaluation = header.message_type.partition(".")[0] == "evaluate" and not header.HasField("error")
+        # Errors and the steps of secure aggregation list no filters, even if the gate has some.
+        if (header.filters or is_evaluation) and ledger.note_filters(node, header.filters):
+            self.publish()
         if (
             had_state
             and is_evaluation

@@ -208,6 +208,7 @@ class Assembler:
             metrics=phase.metrics.scalars,
             lists=phase.metrics.lists,
             intervals=phase.compute_intervals(),
+            coverage=phase.metrics.coverage,
             clusters={
                 name: dataclasses.replace(
                     reply.record, started_at=self._since_start(reply.sent_at), drift=drifts.get(name)

@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from flwr.app import Message, MetricRecord
 
+from coordinator.models import divergence
 from federation.models import app_metrics
 
 WEIGHT = "num-examples"
@@ -35,6 +36,23 @@ def split(values: Mapping[str, object], required: str = "") -> tuple[int | None,
     counts = [metrics.pop(name, None) for name in (WEIGHT, "num_examples")]
     numbers = (int(count) for count in counts if isinstance(count, int | float) and math.isfinite(count))
     return next(numbers, None), app_metrics.record(metrics, required)
+
+
+def weigh(values: Mapping[str, object]) -> float:
+    """Return a reply's weight in an average: its examples, 1 if it reports none, and 0 if it has no rows."""
+    if values.get(app_metrics.ROWS) == 0:  # a gate replaces the count with the declared one
+        return 0
+    count = values.get(WEIGHT, values.get("num_examples"))
+    return max(count, 0) if isinstance(count, int | float) and math.isfinite(count) else 1
+
+
+def counts(name: str, value: float, *, has_rows: bool) -> bool:
+    """Whether a reply's value enters an average.
+
+    A metric such as `auc` is NaN at a site that cannot measure it. But a loss that is NaN on real rows is a
+    result, which the other sites must not hide.
+    """
+    return math.isfinite(value) or (has_rows and divergence.is_loss(name))
 
 
 def without_weight(record: Mapping[str, object]) -> dict[str, object]:
@@ -65,7 +83,7 @@ def average(replies: Iterable[Message]) -> dict[str, float | list[float]]:
 
     Order: values are added in the given order. Pass replies in node order, so that the result is
     bit-identical each time.
-    A metric that only some replies have as a finite number is averaged over those.
+    A metric that only some replies have as a finite number is averaged over those; see `counts`.
     Lists are averaged item by item, as Flower does. Lists of different lengths have no average.
     """
     scalars: dict[str, list[tuple[float, float]]] = {}
@@ -74,14 +92,20 @@ def average(replies: Iterable[Message]) -> dict[str, float | list[float]]:
         if not reply.has_content() or any(record.get(WEIGHT) == 0 for record in _records(reply)):
             continue
         weight = float(examples(reply) or 1)
+        has_rows = all(record.get(app_metrics.ROWS) != 0 for record in _records(reply))
         for record in _records(reply):
             for name, value in record.items():
                 if isinstance(value, list):
                     # One number beyond the limit is enough to have the list left out by name.
                     lists.setdefault(name, []).append((weight, value[: app_metrics.MAXIMUM_LIST_NUMBERS + 1]))
-                elif name != WEIGHT and math.isfinite(value) and not name.startswith(app_metrics.AUXILIARY):
+                elif name == WEIGHT or name.startswith(app_metrics.AUXILIARY):
+                    continue
+                elif counts(name, value, has_rows=has_rows):
                     scalars.setdefault(name, []).append((weight, value))
-    averages: dict[str, float | list[float]] = {name: _mean(terms) for name, terms in scalars.items()}
+    averages: dict[str, float | list[float]] = {
+        name: _mean(terms) if all(math.isfinite(value) for _, value in terms) else math.nan
+        for name, terms in scalars.items()
+    }
     for name, rows in lists.items():
         weights, items = zip(*rows, strict=True)
         if len(set(map(len, items))) == 1:

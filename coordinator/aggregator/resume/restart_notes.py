@@ -36,8 +36,6 @@ class Topic(enum.StrEnum):
     """Keys in which the clients get another stamp than before."""
     KEPT_STAMPS = "kept-stamps"
     """Keys in which the clients get the stamp of an earlier process."""
-    LATE_CLUSTERS = "late-clusters"
-    """Clusters that the app first saw after its first round had begun, which a snapshot would forget."""
     SEEDS = "seeds"
     """Libraries whose new seed was replaced. Never the seed itself, which may be that of privacy noise."""
     OUTSIDE = "outside"
@@ -104,8 +102,6 @@ def _describe_restart(snapshot_round: int) -> str:
 
 def _describe_differences(items: Mapping[Topic, Sequence[str]], restored_files: Sequence[str]) -> list[str]:
     notes = []
-    if clusters := items[Topic.LATE_CLUSTERS]:
-        notes.append(f"The first round was without {_list(clusters)}, which joined later.")
     if keys := items[Topic.CONFIG_KEYS]:
         notes.append(
             f"The ServerApp computed a new value for {_list(keys)}, which contains a time or a random id. If "

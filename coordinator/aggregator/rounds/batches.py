@@ -51,6 +51,7 @@ class Batches(records.Ledger):
         self._node_list = node_list.NodeList(now)
         self._roster: frozenset[int] | None = None  # until the hub has sent it
         self._is_asynchronous = False
+        self._evaluation = members.Evaluation(self._round)
 
     # -- Members ----------------------------------------------------------------------------------
 
@@ -274,6 +275,8 @@ class Batches(records.Ledger):
             why, cause = deadlines.why_missed(message, self._now), reasons.TrainingReason.QUORUM_LOST
             if node.state is transitions.Node.CONNECTED:
                 cause = reasons.TrainingReason.DEADLINE_EXCEEDED
+                if deadlines.is_timeout(batch, self._now):
+                    cause = reasons.TrainingReason.APP_TIMEOUT_EXCEEDED
             elif node.pending_reason:
                 why = f"{why}, {node.pending_reason}"
             missed[node.node] = round_rules.Failure(node.name, why, cause)
@@ -443,9 +446,14 @@ class Batches(records.Ledger):
     def _answer_or_retry(self, message: records.MessageRecord, reply: events.ReplyArrived) -> None:
         verdict, node = reply.verdict, self._node(message.node)
         is_needed = False
+        if self._evaluation.round < message.batch.round:
+            self._evaluation = members.Evaluation(message.batch.round)
         if isinstance(verdict, events.Errored):
-            if members.is_excused(message.batch, verdict):
+            if members.is_excused(message.batch, verdict, may_be_too_small=reply.may_be_too_small):
                 message.batch.excused.add(node.node)
+            elif members.is_stopped_evaluation(message.batch, verdict) and not self._evaluation.is_answered:
+                message.batch.excused.add(node.node)
+                self._evaluation.stopped.append((message, verdict))
             else:
                 is_needed = message.batch.waits and self._is_member(node.node)  # a pulled error is final
             if retries.may_help(message, verdict, node, self._rules, is_needed=is_needed):
@@ -457,6 +465,24 @@ class Batches(records.Ledger):
         else:
             self._answer(message, reply)
             self._emit(instructions.ConfirmReply(reply.message_id, reply.node))
+        is_evaluation = message.batch.kind is events.Kind.EVALUATE and not message.batch.is_for_gates
+        if is_evaluation and isinstance(verdict, events.Accepted):
+            self._on_evaluation_answered()
+
+    def _on_evaluation_answered(self) -> None:
+        """The app has an evaluation, so the replies that gates have stopped until now are missing."""
+        stopped, self._evaluation.stopped = self._evaluation.stopped, []
+        self._evaluation.is_answered = True
+        for message, error in stopped:
+            batch, node = message.batch, self._node(message.node)
+            if not (self._is_live and batch.waits and self._is_member(node.node)):
+                continue
+            batch.excused.discard(node.node)
+            if batch.batch_id not in self._open_batches:
+                self._fail_without(batch.failed, batch.round)
+            elif node.reachable and retries.may_help(message, error, node, self._rules, is_needed=True):
+                message.app_error = error
+                self._reopen(message)
 
     def _may_reopen(self, message: records.MessageRecord) -> bool:
         batch = message.batch

@@ -55,6 +55,11 @@ def _start(message: records.MessageRecord) -> float:
     return start if _counts_download(batch) else max(start, message.downloaded_at)
 
 
+def is_timeout(batch: records.BatchRecord, now: float) -> bool:
+    """Whether the app's own limit has ended the batch, which no deadline in the manifest can extend."""
+    return batch.timeout_seconds is not None and now >= batch.opened_at + batch.timeout_seconds
+
+
 def why_missed(message: records.MessageRecord, now: float) -> str:
     """Return a clause with how much had arrived, the deadline that would have sufficed, and any restart."""
     why = _describe_delay(message, now)
@@ -74,14 +79,14 @@ def _estimate_upload_seconds(progress: events.TransferAdvanced) -> float:
 
 def _describe_delay(message: records.MessageRecord, now: float) -> str:
     batch, progress = message.batch, message.progress
-    is_timeout = batch.timeout_seconds is not None and now >= batch.opened_at + batch.timeout_seconds
-    limit_seconds = (batch.timeout_seconds if is_timeout else batch.deadline_seconds) or 0
+    is_of_app = is_timeout(batch, now)
+    limit_seconds = (batch.timeout_seconds if is_of_app else batch.deadline_seconds) or 0
     why = f"no reply within {sentences.seconds(limit_seconds)}"
     if message.woken_at == math.inf:
         return f"its stopped client did not start within {sentences.seconds(round(now - batch.opened_at))}"
     if progress is None:
         return why
-    transfer, counts_download = progress.transfer, is_timeout or _counts_download(batch)
+    transfer, counts_download = progress.transfer, is_of_app or _counts_download(batch)
     is_upload = transfer.direction is training.Direction.UPLOAD
     spent_seconds = progress.at - (batch.opened_at if counts_download else _start(message))
     if transfer.is_complete:
@@ -102,5 +107,5 @@ def _describe_delay(message: records.MessageRecord, now: float) -> str:
             needed_seconds += upload_seconds
         else:
             addition = " plus the time for the app and the upload"
-    setting = "a timeout in the app" if is_timeout else "deadlineSeconds"
+    setting = "a timeout in the app" if is_of_app else "deadlineSeconds"
     return f"{why}; {setting} of {math.ceil(needed_seconds * _RESERVE)}{addition} would have sufficed"

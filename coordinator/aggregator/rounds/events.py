@@ -263,12 +263,16 @@ class AppFinished:
 
 @dataclasses.dataclass(frozen=True, slots=True)
 class ReplyArrived:
-    """The reply of `node` to `message_id` was stored or refused."""
+    """The reply of `node` to `message_id` was stored or refused.
+
+    may_be_too_small: the node's gate may stop an evaluation for too few examples, as far as the hub knows.
+    """
 
     message_id: str
     node: int
     verdict: Verdict
     now: float
+    may_be_too_small: bool = True
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

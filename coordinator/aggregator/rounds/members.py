@@ -9,6 +9,7 @@ An app that runs FedBuff has chosen to go on with the replies that have arrived,
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Collection
 
 from coordinator.aggregator.rounds import events, records, refusal_remedies, round_rules, sentences
@@ -17,19 +18,38 @@ from federation.api.statuses import reasons
 
 _REMEDIES = {
     reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",
+    reasons.TrainingReason.APP_TIMEOUT_EXCEEDED: sentences.RAISE_TIMEOUT,
     reasons.TrainingReason.DEADLINE_EXCEEDED: "raise spec.round.deadlineSeconds",
     reasons.TrainingReason.QUORUM_LOST: "check these clusters",
 }
 
 
-def is_excused(batch: records.BatchRecord, error: events.Errored) -> bool:
-    """Whether an error counts as an answer, because no undisturbed run would get another one.
+@dataclasses.dataclass
+class Evaluation:
+    """The evaluation of one round, which Flower's older API sends as one batch for each node.
+
+    A gate also hides that an app has no evaluation. So a stopped reply is missing only once another node has
+    answered, and until then it waits in `stopped`.
+    """
+
+    round: int
+    is_answered: bool = False
+    stopped: list[tuple[records.MessageRecord, events.Errored]] = dataclasses.field(default_factory=list)
+
+
+def is_excused(batch: records.BatchRecord, error: events.Errored, *, may_be_too_small: bool) -> bool:
+    """Whether an error counts as an answer, because an undisturbed run may get it too.
 
     The round of secure aggregation judges the errors of its steps itself, with `RepliesCollected`.
     """
-    is_withheld = error.code == release.STOPPED_CODE
-    has_no_evaluation = is_withheld or error.lacks_evaluation
-    return batch.is_for_gates or (batch.kind is events.Kind.EVALUATE and has_no_evaluation)
+    is_withheld = is_stopped_evaluation(batch, error) and may_be_too_small
+    return (
+        batch.is_for_gates or is_withheld or (batch.kind is events.Kind.EVALUATE and error.lacks_evaluation)
+    )
+
+
+def is_stopped_evaluation(batch: records.BatchRecord, error: events.Errored) -> bool:
+    return batch.kind is events.Kind.EVALUATE and error.code == release.STOPPED_CODE
 
 
 def is_refused_by_all(batch: records.BatchRecord) -> bool:
@@ -45,4 +65,4 @@ def describe_missing(missing: Collection[round_rules.Failure]) -> round_rules.Vi
     facts = sentences.members_missing(sorted((failure.cluster, failure.why) for failure in missing))
     if remedy := refusal_remedies.choose([failure.violation for failure in missing if failure.violation]):
         return round_rules.Violation(reason, facts, remedy)
-    return round_rules.Violation(reason, facts, f"{_REMEDIES[reason]}, or {sentences.ALLOW_DROPOUTS}")
+    return round_rules.Violation(reason, facts, _REMEDIES[reason])

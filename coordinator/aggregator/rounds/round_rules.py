@@ -84,7 +84,7 @@ def of_spec(spec: training.FederatedTrainingSpec, rounds: int = 0) -> RoundRules
     for name in ("minimum_fraction", "over_provision_fraction"):
         round_fields[name] = Fraction(round_fields[name] or 0)
     return RoundRules(
-        quorum=spec.clusters.minimum,
+        quorum=spec.clusters.required,
         rounds=rounds,
         maximum_retries=spec.client.maximum_restarts,
         needs_members=not spec.allows_dropouts,
@@ -146,6 +146,7 @@ class Violation:
 
 _REMEDIES = {
     reasons.TrainingReason.CLIENT_APP_FAILED: "correct the ClientApp",
+    reasons.TrainingReason.APP_TIMEOUT_EXCEEDED: sentences.RAISE_TIMEOUT,
     reasons.TrainingReason.DEADLINE_EXCEEDED: "raise spec.round.deadlineSeconds",
     reasons.TrainingReason.QUORUM_LOST: (
         "check these clusters, or lower spec.clusters.minimum or spec.round.minimumFraction"

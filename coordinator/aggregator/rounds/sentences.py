@@ -17,7 +17,7 @@ CANNOT_SAVE = (
     "its reply waits, because the client's volume is full or failing; ask the edge's owner to free space on "
     "it. The training then continues automatically"
 )
-ALLOW_DROPOUTS = "set spec.round.minimumFraction to continue without some clusters"
+RAISE_TIMEOUT = "raise the timeout that the ServerApp passes to Flower (3600 s unless it sets one)"
 _WHOLE_SECONDS_FROM = 10
 
 

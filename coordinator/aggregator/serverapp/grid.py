@@ -20,7 +20,7 @@ from coordinator.aggregator.driver import app_handle, payloads
 from coordinator.aggregator.journal import entries, replay, schema
 from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.resume import call_history as history_module
-from coordinator.aggregator.resume import message_digests, restart_notes
+from coordinator.aggregator.resume import message_digests
 from coordinator.aggregator.rounds import events
 from coordinator.aggregator.serverapp import observer
 from coordinator.aggregator.sizing import monitor
@@ -104,7 +104,6 @@ class HanseGrid(batches.BatchGrid):
         self._observer = training_observer or observer.TrainingObserver(progress, driver)
         self._is_legacy = history.in_phases = is_legacy
         self._clusters = {node.node: node.cluster for node in history.known_nodes}
-        self._given_nodes = set(self._clusters)
         self._spool_directory = spool_directory
         self._on_round = on_round
         self._on_replies = on_replies
@@ -171,10 +170,7 @@ class HanseGrid(batches.BatchGrid):
 
     def _give_nodes(self) -> list[entries.Node]:
         nodes = self._list_nodes()
-        late = [node.cluster for node in nodes if node.node not in self._given_nodes]
-        self._given_nodes.update(node.node for node in nodes)
-        if late and self._round >= 1 and self.needs_every_node:
-            self._history.notes.add(restart_notes.Topic.LATE_CLUSTERS, late)
+        self._progress.note_list({node.node: node.cluster for node in nodes})
         return nodes
 
     def _list_nodes(self) -> list[entries.Node]:
@@ -204,9 +200,8 @@ class HanseGrid(batches.BatchGrid):
         replayed = [self._load_result(outcome, self._sent.pop(outcome.message_id)) for outcome in before]
         self._report_evaluations(replayed or fetched)
         for reply in replayed or fetched:
-            self._progress.participation.note(
-                events.kind_of(reply.metadata.message_type), self._round, [reply]
-            )
+            kind = events.kind_of(reply.metadata.message_type)
+            self._progress.note_replies(kind, self._round, [reply], stand_alone=False)
         self._on_replies(replayed or fetched)
         return replayed or fetched
 
@@ -224,7 +219,8 @@ class HanseGrid(batches.BatchGrid):
         if phase is None:
             return []
         received = self._exchange(phase, timeout)
-        self._progress.participation.note(phase.kind, phase.number, received)
+        stand_alone = not self._is_legacy and not self._observer.strategy_runs  # `_measure` averages them
+        self._progress.note_replies(phase.kind, phase.number, received, stand_alone=stand_alone)
         self._on_replies(received)
         if len(received) > FEW_REPLIES:
             self._release_memory()

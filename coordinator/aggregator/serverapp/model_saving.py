@@ -40,7 +40,10 @@ RETRIES_AFTER_FAILURE = 5
 error, and its journal stays.
 """
 
-_NO_ROOM_FOR_FILES = "There is no room for the files that the ServerApp wrote."
+_NO_ROOM_FOR_FILES = (
+    "The model is incomplete, because there is no space for the files that the ServerApp wrote"
+)
+_WRITE_LESS = "have the ServerApp delete the files that you do not need, such as earlier checkpoints"
 
 
 class RetryLaterError(Exception):
@@ -181,8 +184,11 @@ class ModelSaver:
             reason = reasons.TrainingReason.SERVER_APP_FAILED
             return dataclasses.replace(without, succeeded=False, reason=reason)
         self._delete_older_models(place, None if finished.succeeded else number)
-        if about_files := self._about_files or files.about_left_out():
-            finished = finished.with_sentences(about_files)
+        if self._about_files:
+            finished = _without_files(finished, self._about_files)
+        elif files.left_out:
+            surplus = f"which are kept next to it in {written_files.SURPLUS_ARCHIVE}"
+            finished = _without_files(finished, f"{files.about_left_out()}, {surplus}")
         return dataclasses.replace(
             finished,
             model_uri=f"{model_store.training_url(self._store_name, config.namespace, config.name)}/{place}",
@@ -247,12 +253,17 @@ class ModelSaver:
 
     def _create_archive(self) -> tuple[dict[str, pathlib.Path], written_files.Packed]:
         archive = self._config.work_directory / written_files.ARCHIVE
+        surplus = self._config.work_directory / written_files.SURPLUS_ARCHIVE
         try:
             packed = written_files.pack(self._app_directory, self._read_app_files(), archive)
+            if packed.left_out:
+                written_files.move_surplus(self._app_directory, packed, surplus)
         except (OSError, app_errors.AppError) as error:  # the model is worth more than these files
             log.warning("model stored without the ServerApp's files", error=str(error))
+            self._about_files = f"The model is incomplete, because its files could not be packed: {error}"
             return {}, written_files.Packed()
-        return ({written_files.ARCHIVE: archive} if packed.sizes else {}), packed
+        written = ((archive, packed.sizes), (surplus, packed.left_out))
+        return {path.name: path for path, names in written if names}, packed
 
     def _locate_history(self) -> dict[str, pathlib.Path]:
         """Return the file with the history of all rounds, if there is one."""
@@ -278,6 +289,7 @@ class ModelSaver:
             app_digest=self._config.app_digest,
             dataset=self._spec.dataset,
             examples=self._progress.list_examples(),
+            members=self._progress.list_members(),
             metrics=self._progress.list_metrics(),
             sha256=digest,
             arrays=model_files.describe(arrays),
@@ -314,6 +326,14 @@ class ModelSaver:
             if directory is None
             else model_store.key_from(directory, endpoint)
         )
+
+
+def _without_files(finished: final_report.Finished, why: str) -> final_report.Finished:
+    """Return the end of a training whose model lacks files. It has not completed."""
+    if not finished.succeeded:
+        return finished.with_sentences(f"{why}.")
+    reason = reasons.TrainingReason.FILES_NOT_STORED
+    return dataclasses.replace(finished, succeeded=False, reason=reason, cause=why, remedy=_WRITE_LESS)
 
 
 def _waits(finished: final_report.Finished, attempt: int) -> bool:

@@ -199,7 +199,9 @@ class TrainingObserver:
     def _offer(self, phase: str, values: app_metrics.Recorded) -> None:
         """Pass the metrics of the newest model to the choice."""
         clusters = dict(self._evaluations.values()) if phase == training.MetricPhase.EVALUATE else {}
-        measured = round_history.Phase(metrics=values.scalars, lists=values.lists, clusters=clusters)
+        measured = round_history.Phase(
+            metrics=values.scalars, lists=values.lists, clusters=clusters, coverage=values.coverage
+        )
         if (declared := self._declared()) is not None:
             self.choice.declared(self.numbering.round, declared)
         self.choice.measured(phase, measured)
@@ -290,11 +292,11 @@ class TrainingObserver:
             except InconsistentMessageReplies:
                 # The error was raised before anything was aggregated, so the strategy may be called again.
                 alike = self._without(consistency.odd_ones(replies), replies, number, trains=trains)
-                alike = consistency.with_all_metrics(alike)
-                if all(reply is before for reply, before in zip(alike, replies, strict=True)):
+                completed = consistency.with_all_metrics(alike)
+                if all(reply is before for reply, before in zip(completed, replies, strict=True)):
                     raise
                 replies = alike
-                result = checked(replies)
+                result = checked(completed)
         except ZeroDivisionError:
             if not consistency.counts_nothing(replies, weights):
                 raise
@@ -328,6 +330,7 @@ class TrainingObserver:
             node = replies[outlier.index].metadata.src_node_id
             why = f"{reasons.UpdateViolation.INCONSISTENT}: {outlier.how}"
             self._driver.report_fault(node, number, reasons.ClusterReason.UPDATE_REFUSED, why)
+            self._progress.retract_reply(node, number, trains=trains)
         errors = filter(Message.has_error, checked_replies)
         failures = [(reply.metadata.src_node_id, reply.error.reason or "") for reply in errors]
         for node, _ in failures:
@@ -375,6 +378,8 @@ class TrainingObserver:
         self._progress.recorder.aggregated(
             self.numbering.through(server_round), training.MetricPhase.EVALUATE.value
         )
+        if values and not self.strategy_runs:
+            values = self._progress.skip_withheld_loss(self.numbering.through(server_round), values)
         self._measured(server_round, training.MetricPhase.EVALUATE.value, values)
         self._evaluations.clear()
 

@@ -3,7 +3,7 @@
 Flower's strategies require the same names from all clients, and otherwise end the run. Here arrays and
 metrics are treated separately. A reply is excluded only if its arrays have other names than those of most
 replies, or if it lacks the metric by which updates are weighted. A metric that some replies lack, or have as
-NaN, is averaged over the other replies.
+NaN, is averaged over the other replies, except for a loss that is NaN on real rows.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from typing import Any
 
 from flwr.app import Message, MetricRecord, RecordDict
 
+from coordinator.aggregator.recording import round_metrics
 from coordinator.aggregator.updates import checks
 from federation.api import sentences
 from federation.flower import messages as flower_messages
@@ -119,9 +120,7 @@ def lacking(replies: Sequence[Message]) -> dict[int, list[str]]:
     index.
     """
     complete_metrics = {
-        index: {name for name, value in _metrics(reply).items() if _is_whole(value)}
-        for index, reply in enumerate(replies)
-        if reply.has_content()
+        index: _list_measured(reply) for index, reply in enumerate(replies) if reply.has_content()
     }
     all_names: set[str] = set().union(*complete_metrics.values())
     return {index: sorted(all_names - has) for index, has in complete_metrics.items() if all_names - has}
@@ -166,14 +165,33 @@ def average_of(strategy: object, *, trains: bool) -> tuple[Average, str] | None:
 
 
 def average_the_rest(joint: MetricRecord, replies: Sequence[Message], average: Average, weight: str) -> None:
-    """Average each metric whose result is NaN again, over the replies that have it."""
-    for name in [name for name, value in joint.items() if not _is_whole(value)]:
-        having = [
-            reply.content for reply in replies if reply.has_content() and _is_whole(_value(reply, name))
-        ]
+    """Average each metric whose result is NaN again, over the replies that have measured it.
+
+    replies: as the clients have sent them, without the NaN of `with_all_metrics`.
+    """
+    names = [name for name, value in joint.items() if not _is_whole(value)]
+    measured = [_list_measured(reply) for reply in replies] if names else []
+    completed = with_all_metrics(replies) if names else []
+    for name in names:
+        having = [reply.content for reply, has in zip(completed, measured, strict=True) if name in has]
         with contextlib.suppress(ZeroDivisionError):  # all of them have the weight 0
             if having and name in (again := average(having, weight)):
                 joint[name] = again[name]
+
+
+def _list_measured(reply: Message) -> set[str]:
+    """Return the metrics of a reply that enter an average."""
+    metrics = _metrics(reply)
+    has_rows = round_metrics.weigh(metrics) > 0
+    return {
+        name
+        for name, value in metrics.items()
+        if (
+            _is_whole(value)
+            if isinstance(value, list)
+            else round_metrics.counts(name, value, has_rows=has_rows)
+        )
+    }
 
 
 def _records(reply: Message) -> list[tuple[str, MetricRecord]]:

@@ -76,6 +76,6 @@ def find_warnings(
         findings.append(client_settings.Finding(reasons.TrainingReason.RANKS_KEPT, message))
     used = dict.fromkeys(clients.assigned[name] for name in selected)
     # An evaluation copies its training's overrides, and asks only some of the clusters.
-    if training.evaluates is None and len(selected) >= training.spec.clusters.minimum:
+    if training.evaluates is None and len(selected) >= training.spec.clusters.required:
         findings += resolver.find_unused({*used, *(clients.matched[name] for name in unchanged)})
     return [*findings, *resolver.check_ranks(used), *edge_flowers.find_outdated(snap, selected)]

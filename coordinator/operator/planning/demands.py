@@ -46,7 +46,7 @@ def of_plan(snap: snapshot.Snapshot, plan: desired.DesiredState) -> edge_queues.
         demand,
         runnable_clusters=(*available, *unavailable, *substitutes),
         available=frozenset((*available, *substitutes)),
-        minimum=training.spec.clusters.minimum,
+        minimum=plan.quorum.minimum,
         maximum=training.spec.clusters.maximum - (len(placed) - len(allowed)),
         is_running=is_running,
         is_stalled=_is_stalled(snap, plan),

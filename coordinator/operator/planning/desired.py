@@ -18,6 +18,7 @@ from coordinator.operator.planning import (
     clients,
     deadlines,
     last_message,
+    members,
     obstacles,
     prerequisites,
     quorums,
@@ -140,14 +141,13 @@ def plan(snap: snapshot.Snapshot) -> DesiredState:
         for membership in memberships
         if assigns_clusters and (membership.assigned or _keeps_saved_state(snap, stage, membership))
     }
+    rounds = 0 if _find_strategy(snap.training) is None else count_rounds(snap.training)
     return DesiredState(
         stage=stage,
         members=memberships,
         assignments=assigned or _build_retry_assignments(snap, memberships, settings, failure),
         roster=_build_roster(snap, stage, memberships, quorum),
-        rules=round_rules.of_spec(
-            snap.training.spec, 0 if _find_strategy(snap.training) is None else count_rounds(snap.training)
-        ),
+        rules=dataclasses.replace(round_rules.of_spec(snap.training.spec, rounds), quorum=quorum.minimum),
         quorum=quorum,
         clients=settings,
         failure=failure,
@@ -304,8 +304,8 @@ def _keeps_saved_state(snap: snapshot.Snapshot, stage: Stage, membership: select
     While no round runs without it, the user can undo the edit, such as a typo in the selector.
     """
     is_deselected = membership.reason in (selection.Reason.NOT_SELECTED, selection.Reason.ABOVE_MAXIMUM)
-    has_worked = bool(snap.training.cluster_status(membership.cluster).round)
-    return is_deselected and has_worked and (stage in _HALTED_STAGES or is_paused(snap, stage))
+    stands_still = stage in _HALTED_STAGES or is_paused(snap, stage)
+    return is_deselected and stands_still and members.includes(snap, membership.cluster)
 
 
 def is_paused(snap: snapshot.Snapshot, stage: Stage) -> bool:
@@ -492,6 +492,8 @@ def _compute_recheck_time(
 ) -> float | None:
     timers = (*timers, snap.aggregator.restart_at, snap.aggregator.renew_at, deadlines.next_at(snap))
     moments = [moment for moment in timers if moment is not None]
+    if members.are_gathering(snap):
+        moments += [cluster.certified_until or 0 for cluster in snap.clusters if not cluster.connected]
     clusters = {cluster.name: cluster for cluster in snap.clusters}
     for membership in memberships:
         cluster = clusters[membership.cluster]

@@ -1,7 +1,8 @@
 """Decides whether the selected clusters are enough for a training to start or to continue. Pure.
 
 A training needs spec.clusters.minimum clusters. A round that has begun also needs enough of the clusters that
-it has asked. Unless its manifest allows dropouts, it needs every cluster that has taken part.
+it has asked. Unless its manifest allows dropouts, it needs all of its `members`, and without a minimum its
+first round needs every cluster that may join.
 
 A running training pauses when too many clusters are on hold: their owners' policies make them wait, or they
 are disconnected for so long that the aggregator is about to give them up. It also pauses when too few are
@@ -17,9 +18,9 @@ from collections.abc import Collection, Sequence
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import instructions, round_rules
 from coordinator.models import training_status
-from coordinator.operator.planning import selection, snapshot
+from coordinator.operator.planning import members, selection, snapshot
 from coordinator.operator.planning.selection import Membership
-from federation.api import meta
+from federation.api import meta, sentences
 from federation.api import training as training_api
 from federation.api.statuses import reasons
 
@@ -29,6 +30,9 @@ TrainingReason = reasons.TrainingReason
 
 
 _SEE_DETAILS = "See status.clusters for details."
+_RELEASES = frozenset({Reason.NOT_SELECTED, Reason.ABOVE_MAXIMUM})
+"""The reasons with which a member is removed on purpose."""
+_NO_CANDIDATES = frozenset({Reason.NOT_SELECTED, Reason.NOT_ACCEPTED})
 _TEMPORARY_REASONS = frozenset({Reason.NOT_CONNECTED, Reason.NOT_ACCEPTED, Reason.TOO_MANY_TRAININGS})
 
 
@@ -40,6 +44,7 @@ class Quorum:
     must_pause: a running aggregator has to end until clusters return.
     reason, message: those of the condition QuorumReached.
     awaited_members: those for which the aggregator waits, because a pause would lose its rounds.
+    minimum: how many clusters the training needs now.
     """
 
     can_start: bool
@@ -47,6 +52,7 @@ class Quorum:
     reason: str
     message: str
     awaited_members: frozenset[str] = frozenset()
+    minimum: int = 1
 
     @property
     def is_reached(self) -> bool:
@@ -56,14 +62,16 @@ class Quorum:
 
 def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quorum:
     """Return the quorum of the clusters that `selection.select` has chosen."""
-    minimum = snap.training.spec.clusters.minimum
+    candidates = _list_candidates(snap, memberships)
+    clusters = snap.training.spec.clusters
+    minimum = max(clusters.required, min(len(candidates), clusters.maximum))
     placed = [membership for membership in memberships if membership.placed]
     agreed = {entry.cluster for entry in placed if entry.agreed and entry.state is not State.LOST}
     available = {membership.cluster for membership in placed if is_available(snap, membership)}
-    members = list_members(snap, memberships)
-    missing_in_round = _find_missing_members(snap, members) or _find_missing_in_round(snap, memberships)
+    needed = list_members(snap, memberships)
+    missing_in_round = _find_missing_members(snap, needed) or _find_missing_in_round(snap, memberships)
     is_confidential = snap.training.spec.confidential is not None and snap.aggregator.started
-    awaited_members = frozenset(missing_in_round if members and is_confidential else ())
+    awaited_members = frozenset(missing_in_round if needed and is_confidential else ())
 
     can_start = len(available) >= minimum and not missing_in_round
     if _has_aggregator_ended(snap):
@@ -71,10 +79,11 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
     elif selection.was_paused(snap.training):  # an aggregator that is still ending is no reason to continue
         must_pause = not can_start
     else:
-        is_below_minimum = _has_too_many_on_hold(snap, memberships) or _has_too_few_left(snap, memberships)
+        is_below_minimum = _has_too_many_on_hold(memberships, minimum)
+        is_below_minimum |= _has_too_few_left(snap, memberships, minimum)
         must_pause = (is_below_minimum or bool(missing_in_round)) and not awaited_members
 
-    if members and missing_in_round and len(placed) >= minimum:
+    if needed and missing_in_round and len(placed) >= minimum:
         reason = TrainingReason.WAITING_FOR_CLUSTERS
         message = (
             "The training needs every cluster that has taken part; waiting for "
@@ -91,17 +100,55 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         reason = TrainingReason.ENOUGH_CLUSTERS
         message = f"{len(agreed)} of {len(placed)} selected clusters are participating ({minimum} required)."
     elif snap.aggregator.started and not must_pause:
-        reason, message = _explain_loss(snap, memberships, agreed)
+        reason, message = _explain_loss(snap, memberships, agreed, minimum)
+    elif candidates and 0 < len(available) < minimum:
+        reason, message = _explain_gathering(candidates, available)
     else:
-        reason, message = _explain_wait(snap, memberships, agreed, available)
-    return Quorum(can_start, must_pause, reason, message, awaited_members)
+        reason, message = _explain_wait(snap, memberships, agreed, available, minimum)
+    return Quorum(can_start, must_pause, reason, message, awaited_members, minimum)
+
+
+def _list_candidates(snap: snapshot.Snapshot, memberships: Sequence[Membership]) -> list[Membership]:
+    """Return the clusters that the first round waits for because the manifest sets no minimum."""
+    if not members.are_gathering(snap):
+        return []
+    clusters = {cluster.name: cluster for cluster in snap.clusters}
+
+    def may_join(membership: Membership) -> bool:
+        cluster = clusters[membership.cluster]
+        if membership.reason in _NO_CANDIDATES or membership.state in (State.REFUSED, State.LEFT):
+            return False
+        # Otherwise a site that was given up without `hanse leave` would block every training.
+        has_expired = cluster.certified_until is not None and cluster.certified_until <= snap.now
+        is_offering = membership.placed or snap.training.spec.dataset in cluster.offered
+        return is_offering and (cluster.connected or not has_expired)
+
+    return list(filter(may_join, memberships))
+
+
+def _explain_gathering(
+    candidates: Sequence[Membership], available: Collection[str]
+) -> tuple[TrainingReason, str]:
+    """Return whom the first round waits for, and how to start without them."""
+    awaited = [
+        membership
+        for membership in candidates
+        if membership.cluster not in available and membership.reason != Reason.ABOVE_MAXIMUM
+    ]
+    names = sentences.listed([f"{entry.cluster} ({entry.reason or entry.state})" for entry in awaited])
+    message = (
+        f"The first round needs every selected cluster that offers the dataset; waiting for {names}. "
+        f"{_describe_queues(awaited)} To start without them, set spec.clusters.minimum to {len(available)}."
+    )
+    if any(membership.state is State.FAILED for membership in awaited):
+        return TrainingReason.QUORUM_NOT_REACHED, message
+    return TrainingReason.WAITING_FOR_CLUSTERS, message
 
 
 def _explain_loss(
-    snap: snapshot.Snapshot, memberships: tuple[Membership, ...], agreed: Collection[str]
+    snap: snapshot.Snapshot, memberships: tuple[Membership, ...], agreed: Collection[str], minimum: int
 ) -> tuple[TrainingReason, str]:
     """Return why a training whose aggregator keeps running has too few clusters."""
-    minimum = snap.training.spec.clusters.minimum
     count = f"Only {len(agreed)} of the {minimum} required clusters are participating"
     queued = [
         entry.cluster for entry in memberships if entry.placed and entry.reason == Reason.WAITING_FOR_QUOTA
@@ -126,9 +173,9 @@ def _explain_wait(
     memberships: tuple[Membership, ...],
     agreed: Collection[str],
     available: Collection[str],
+    minimum: int,
 ) -> tuple[TrainingReason, str]:
     """Return why a training that has not started, or is paused, has too few clusters."""
-    minimum = snap.training.spec.clusters.minimum
     placed = [membership for membership in memberships if membership.placed]
     if not memberships and snap.training.spec.clusters.selector == meta.LabelSelector():
         return TrainingReason.NO_CLUSTER_SELECTED, (
@@ -187,20 +234,19 @@ def _describe_queues(absent: Sequence[Membership]) -> str:
     return "The training is in their queues; status.clusters shows what it waits behind."
 
 
-def _has_too_many_on_hold(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
+def _has_too_many_on_hold(memberships: tuple[Membership, ...], minimum: int) -> bool:
     """Return whether the minimum needs clusters that wait for their owner or a slot, or are overdue."""
-    members = [membership for membership in memberships if membership.placed or membership.is_queued]
-    expected_count = sum(map(_is_counted_on, members))
-    is_below = expected_count < snap.training.spec.clusters.minimum <= len(members)
-    return is_below and any(map(_is_on_hold, members))
+    asked = [membership for membership in memberships if membership.placed or membership.is_queued]
+    is_below = sum(map(_is_counted_on, asked)) < minimum <= len(asked)
+    return is_below and any(map(_is_on_hold, asked))
 
 
-def _has_too_few_left(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> bool:
+def _has_too_few_left(snap: snapshot.Snapshot, memberships: tuple[Membership, ...], minimum: int) -> bool:
     """Return whether a decision of a user leaves too few clusters: an edit, an expulsion or a leave.
 
     Clusters that refuse or fail are the aggregator's matter, which names them in the training's failure.
     """
-    training, minimum = snap.training, snap.training.spec.clusters.minimum
+    training = snap.training
     if training.evaluates is not None or sum(membership.placed for membership in memberships) >= minimum:
         return False  # a model service does not wait for an evaluation without end
     assigned = {membership.cluster for membership in memberships if membership.assigned}
@@ -253,27 +299,26 @@ _BEFORE_A_ROUND = frozenset({"", instructions.Phase.WAITING_FOR_CLIENTS})
 
 
 def list_members(snap: snapshot.Snapshot, memberships: Sequence[Membership]) -> list[Membership]:
-    """Return the clusters that have taken part and are still selected; none if dropouts are allowed.
+    """Return the members that are still selected; none if dropouts are allowed.
 
     The aggregator decides that too, because only it knows whether the app waits for its replies.
     """
     needs = find_round_needs(snap)
     if snap.training.spec.allows_dropouts or not needs.asked or _has_aggregator_ended(snap):
         return []
+    return [
+        membership
+        for membership in memberships
+        if membership.reason not in _RELEASES
+        and (members.includes(snap, membership.cluster) or membership.cluster in needs.awaited)
+    ]
 
-    def is_member(membership: Membership) -> bool:
-        name = membership.cluster
-        is_selected = membership.state is not State.EXCLUDED or membership.reason == Reason.TOO_MANY_TRAININGS
-        return is_selected and (name in needs.awaited or bool(snap.training.cluster_status(name).round))
 
-    return list(filter(is_member, memberships))
-
-
-def _find_missing_members(snap: snapshot.Snapshot, members: Sequence[Membership]) -> list[str]:
+def _find_missing_members(snap: snapshot.Snapshot, needed: Sequence[Membership]) -> list[str]:
     """A member that refuses or fails while the training runs is the aggregator's matter."""
     if selection.was_paused(snap.training):
-        return [member.cluster for member in members if not is_available(snap, member)]
-    return [member.cluster for member in members if _is_on_hold(member) or not member.assigned]
+        return [member.cluster for member in needed if not is_available(snap, member)]
+    return [member.cluster for member in needed if _is_on_hold(member) or not member.assigned]
 
 
 def _find_missing_in_round(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> list[str]:

@@ -10,7 +10,7 @@ can continue. Version 0.6.0 wrote none, and has deleted the journal's arrays and
 from __future__ import annotations
 
 from coordinator.models import training_status
-from coordinator.operator.planning import runs, snapshot
+from coordinator.operator.planning import members, runs, snapshot
 from federation.api import meta
 from federation.api import training as training_api
 from federation.api.statuses import conditions, reasons
@@ -60,8 +60,8 @@ def count(snap: snapshot.Snapshot, *, has_failed: bool) -> int | None:
 
 def has_worked(entry: training_api.ClusterStatus) -> bool:
     """Return whether a cluster's client may have saved state. A restarted aggregator knows only a part."""
-    has_signs = entry.round or entry.last_update_at or entry.bytes_down or entry.examples is not None
-    return bool(has_signs) and entry.state != reasons.ClusterState.LEFT
+    has_signs = entry.last_update_at or entry.bytes_down or entry.examples is not None
+    return (members.is_member(entry) or bool(has_signs)) and entry.state != reasons.ClusterState.LEFT
 
 
 def next_status(training: snapshot.Training, now: float) -> training_api.FederatedTrainingStatus:
@@ -88,7 +88,9 @@ def next_status(training: snapshot.Training, now: float) -> training_api.Federat
             "completed_at": None,
             "ending": None,
             "clusters": tuple(
-                entry.model_copy(update=asked_again) for entry in status.clusters if has_worked(entry)
+                entry.model_copy(update=asked_again)
+                for entry in status.clusters
+                if members.is_member(entry) or has_worked(entry)
             ),
             # Another training must not start from the model of an unfinished one.
             "model": status.model if status.run else None,

@@ -53,9 +53,11 @@ def digest(spec: api.FederatedTrainingSpec) -> str:
 
 
 def _omit_stored_defaults(spec: api.FederatedTrainingSpec) -> api.FederatedTrainingSpec:
-    """The CRD of 0.12.0 has written these values into every spec, and its digests do not include them."""
+    """Earlier CRDs have written these values into every spec, and their digests do not include them."""
     if spec.round.minimum_fraction == "0":
         spec = spec.model_copy(update={"round": spec.round.model_copy(update={"minimum_fraction": None})})
+    if spec.clusters.minimum == 1:
+        spec = spec.model_copy(update={"clusters": spec.clusters.model_copy(update={"minimum": None})})
     if spec.model.keep_rounds == _STORED_KEEP_ROUNDS:
         spec = spec.model_copy(update={"model": spec.model.model_copy(update={"keep_rounds": None})})
     return spec

@@ -244,11 +244,13 @@ def _summary(
     if plan.stage is desired.Stage.ENDED:
         taking_part = [membership for membership in selected if membership.cluster in completed]
     of_total = f"/{status.round.total}" if status.round and status.round.total is not None else ""
-    metric = training_status.main_metric(status, spec.model.keep.metric if spec.model.keep else "")
+    deciding = spec.model.keep.metric if spec.model.keep else ""
+    metric = training_status.main_metric(status, deciding)
+    remark = training_status.read_coverage(status, deciding).remark(metric[0]) if metric else ""
     return training_api.TrainingSummary(
         round=f"{status.round.current}{of_total}" if status.round else None,
-        clusters=f"{len(taking_part)}/{max(len(selected), spec.clusters.minimum)}",
-        metric=f"{metric[0]}={sentences.number(metric[1])}"[:256] if metric else None,
+        clusters=f"{len(taking_part)}/{max(len(selected), spec.clusters.required)}",
+        metric=f"{metric[0]}={sentences.number(metric[1])}{remark}"[:256] if metric else None,
         reason=training_status.explanation(status).reason,
     )
 
@@ -269,7 +271,7 @@ def phase(snap: snapshot.Snapshot, plan: desired.DesiredState) -> Phase:
         case desired.Stage.RUNNING | desired.Stage.RESTORING | desired.Stage.STOPPING:
             return Phase.RUNNING
     if snap.aggregator.started and plan.stage is not desired.Stage.WAITING:
-        enough = sum(membership.placed for membership in plan.members) >= snap.training.spec.clusters.minimum
+        enough = sum(membership.placed for membership in plan.members) >= plan.quorum.minimum
     else:
         enough = plan.quorum.can_start
     return Phase.PREPARING if enough else Phase.WAITING
@@ -599,11 +601,11 @@ def _round_sentence(current: hub_messages.Progress) -> str:
     return f"Round {current.round}{total} is in progress."
 
 
-def _listed(members: Sequence[selection.Membership]) -> Sequence[selection.Membership]:
-    """Return as many members as a status can list, by name. Those with an assignment come first."""
-    if len(members) <= training_api.MAXIMUM_CLUSTERS:
-        return members
-    first = sorted(members, key=lambda membership: not membership.assigned)[: training_api.MAXIMUM_CLUSTERS]
+def _listed(clusters: Sequence[selection.Membership]) -> Sequence[selection.Membership]:
+    """Return as many clusters as a status can list, by name. Those with an assignment come first."""
+    if len(clusters) <= training_api.MAXIMUM_CLUSTERS:
+        return clusters
+    first = sorted(clusters, key=lambda membership: not membership.assigned)[: training_api.MAXIMUM_CLUSTERS]
     return sorted(first, key=lambda membership: membership.cluster)
 
 
@@ -681,6 +683,7 @@ def _cluster(
         state=state,
         reason=reason or None,
         message=message or None,
+        member=before.member or (progress is not None and progress.is_member) or None,
         round=last_round,
         examples=examples,
         last_update_at=updated_at,
@@ -750,8 +753,9 @@ def _still_preparing(plan: desired.DesiredState) -> str:
 
 def _metrics(entry: hub_messages.RoundMetrics) -> training_api.MetricsEntry:
     values = {name: _metric(value) for name, value in sorted(entry.values.items())}
+    coverage = entry.coverage.restrict_to(values).to_fields()
     return training_api.MetricsEntry.model_validate(
-        {"round": entry.round, "phase": entry.phase, "values": values}
+        {"round": entry.round, "phase": entry.phase, "values": values, **coverage}
     )
 
 

@@ -15,6 +15,7 @@ RESTART_OF_SIMULATION = "run the simulation again"
 OF_THE_APP = frozenset(
     {
         reasons.TrainingReason.APP_NOT_LOADABLE,
+        reasons.TrainingReason.APP_TIMEOUT_EXCEEDED,
         reasons.TrainingReason.CLIENT_APP_FAILED,
         reasons.TrainingReason.NO_CLUSTER_ASKED,
         reasons.TrainingReason.SERVER_APP_EXITED,
@@ -61,19 +62,61 @@ def render_on_hub(ending: Ending, reason: str, training: str, restart: str = "")
     restart = restart or restart_on_hub(training)
     if ending.retry_round is None:
         return render(ending, restart)
-    place = f" in round {ending.retry_round}" if ending.retry_round else ""
-    retry = f"continue{place} with `hanse trainings retry {training}`"
-    cause = sentences.sentence(ending.cause)
+    retry = f"{_describe_continuing(ending)} with `hanse trainings retry {training}`"
     if ending.remedy and ending.has_notice(NoticeReason.UPDATES_NOT_FINITE):  # a retry keeps the run config
         return f"{render(ending, restart)} If the cause is in the data, have it fixed and {retry}."
+    settings = " and ".join(map(_describe_setting, ending.dropout_settings or ()))
+    without = f"set {settings} before the retry" if settings else ""
+    return _render_with_retry(ending, reason, "the app", retry, without, restart)
+
+
+def render_resumable(ending: Ending, reason: str) -> str:
+    """Return the message of a simulation that has a checkpoint. Changed data cannot be resumed."""
+    if needs_other_data(ending, reason):
+        return render(ending, RESTART_OF_SIMULATION)
+    retry = f"{_describe_continuing(ending)} with `hanse simulate --resume`"
+    options = " ".join(f"--set {setting}" for setting in ending.dropout_settings or ())
+    without = f"run `hanse simulate --resume {options}`" if options else ""
+    return _render_with_retry(ending, reason, "the app and the data", retry, without, RESTART_OF_SIMULATION)
+
+
+def needs_other_data(ending: Ending, reason: str) -> bool:
+    """Whether only other data or another run config can remove the cause of a failure."""
+    is_not_finite = bool(ending.remedy) and ending.has_notice(NoticeReason.UPDATES_NOT_FINITE)
+    return is_not_finite or reason == reasons.TrainingReason.NO_EXAMPLES
+
+
+def _describe_setting(setting: str) -> str:
+    """Quote a fraction, which is a string in a manifest."""
+    path, _, value = setting.partition("=")
+    return f'{path} to "{value}"' if path.endswith("Fraction") else f"{path} to {value}"
+
+
+def _describe_continuing(ending: Ending) -> str:
+    return f"continue in round {ending.retry_round}" if ending.retry_round else "continue"
+
+
+def _render_with_retry(
+    ending: Ending, reason: str, fixed: str, retry: str, without: str, restart: str
+) -> str:
+    """Name the step that keeps rounds and model, then the one that keeps the rounds, then the restart.
+
+    Args:
+        fixed: What a retry cannot change.
+        without: How to retry without the missing clusters; empty if that would not help.
+    """
+    cause = sentences.sentence(ending.cause)
     if reason in OF_THE_APP:
-        text = f"{cause} If the cause is outside the app, remove it, and {retry}."
-        if ending.remedy:
-            text += f" Otherwise {ending.remedy}, then {restart}."
-        return _add_notices(text, ending)
-    if ending.remedy:
-        return render(ending, retry)
-    return _add_notices(f"{cause} When the cause is removed, {retry}.", ending)
+        steps = [f"{cause} If the cause is outside {fixed}, remove it, and {retry}."]
+    elif ending.remedy:
+        steps = [sentences.sentence(f"{ending.cause}; {ending.remedy}, then {retry}")]
+    else:
+        steps = [f"{cause} When the cause is removed, {retry}."]
+    if without:
+        steps.append(f"To continue without the missing clusters, which changes the model, {without}.")
+    if reason in OF_THE_APP and ending.remedy:
+        steps.append(f"Otherwise {ending.remedy}, then {restart}.")
+    return _add_notices(" ".join(steps), ending)
 
 
 def describe_notice(notice: EndingNotice) -> str:

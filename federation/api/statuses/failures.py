@@ -18,6 +18,7 @@ MISSING_REPLIES = frozenset(
         reasons.TrainingReason.QUORUM_LOST,
         reasons.TrainingReason.REPLY_STOPPED,
         reasons.TrainingReason.DEADLINE_EXCEEDED,
+        reasons.TrainingReason.APP_TIMEOUT_EXCEEDED,
     }
 )
 """Ends of a training whose sentence is followed by one line for each error of its ClientApps."""

@@ -217,6 +217,11 @@ class TrainingReason(Documented):
         "A round did not get enough replies before its deadline. Raise spec.round.deadlineSeconds if the "
         "clusters were slow.",
     )
+    APP_TIMEOUT_EXCEEDED = (
+        "AppTimeoutExceeded",
+        "A round did not get enough replies within the timeout that the ServerApp passes to Flower, which is "
+        "3600 s by default. Raise that timeout, because spec.round.deadlineSeconds cannot extend it.",
+    )
     ACTIVE_DEADLINE_EXCEEDED = (
         "ActiveDeadlineExceeded",
         "The training took longer than spec.activeDeadlineSeconds. If it was running, its model is stored.",
@@ -255,8 +260,13 @@ class TrainingReason(Documented):
     )
     MODEL_DIVERGED = (
         "ModelDiverged",
-        "The loss has grown without bounds, so the stored model is unusable. Lower the learning rate, or set "
-        "spec.model.keep to store the best round.",
+        "Every loss has grown without bounds, so the stored model is unusable. Lower the learning rate, or "
+        "set spec.model.keep to store the best round.",
+    )
+    FILES_NOT_STORED = (
+        "FilesNotStored",
+        "The model is stored without some of the files that the ServerApp wrote. Those above the limit are "
+        "kept next to it in surplus-files.zip. Have the ServerApp delete the files that you do not need.",
     )
     FIRST_MODEL_UNUSABLE = (
         "FirstModelUnusable",

@@ -56,6 +56,13 @@ class Ending(StatusModel):
     retry_round: Annotated[
         meta.Count | None, Doc("is the round in which a retry would continue, if the hub advises one.", _HUB)
     ] = None
+    dropout_settings: Annotated[
+        Annotated[tuple[meta.ShortText, ...], Field(max_length=2)] | None,
+        meta.atomic(
+            "are the settings with which a retry would continue without the missing clusters, as PATH=VALUE.",
+            _HUB,
+        ),
+    ] = None
 
     def has_notice(self, reason: NoticeReason) -> bool:
         return any(notice.reason == reason for notice in self.notices)

@@ -47,7 +47,7 @@ def find(
     if training is not None:
         dataset = dataset or training.spec.dataset
     answers = session.run(offers.find, dataset, training, selector, namespace)
-    needed = training.spec.clusters.minimum if training else 1
+    needed = training.spec.clusters.required if training else 1
     asked_count = sum(answer["asked"] for answer in answers)
     if form.is_document:
         document = {

@@ -13,7 +13,7 @@ from coordinator.models.runs import Record
 from federation.models import app_metrics
 from hanse.cli.common import garbage, groups, listings, note_options, options, output, times
 from hanse.cli.model import model_comparison
-from hanse.common.display import noise_intervals, tables
+from hanse.common.display import tables
 from hanse.results import rankings, records, run_finder, selection
 
 _NARROW_SETTINGS = 5
@@ -125,10 +125,7 @@ def _print(
     now = dt.datetime.now(dt.UTC)
     headings = {column: tables.plain(column.upper()) for column in columns}
     rows = [
-        {
-            heading: selection.cell(record, column) + noise_intervals.label_metric(record, column)
-            for column, heading in headings.items()
-        }
+        {heading: selection.labelled_cell(record, column) for column, heading in headings.items()}
         | {"AGE": times.age((record.training.created_at or ""), now)}
         for record in matching
     ]

@@ -9,7 +9,7 @@ import typer
 
 from federation.api.statuses.reasons import TrainingPhase
 from hanse.cli.common import output
-from hanse.common.display import noise_intervals, tables
+from hanse.common.display import tables
 from hanse.common.session import suggestions
 from hanse.common.session.session import Session
 from hanse.results import rankings, selection
@@ -64,10 +64,7 @@ def _print_tables(sweep: sweeps.Sweep) -> None:
     if sweep.ranking.varies_threshold:
         metrics |= dict.fromkeys(("sensitivity", "specificity"))
     columns = [*selection.setting_columns(ended, sweep.settings), *metrics, "state", "run"]
-    rows = [
-        [selection.cell(record, column) + noise_intervals.label_metric(record, column) for column in columns]
-        for record in ended
-    ]
+    rows = [[selection.labelled_cell(record, column) for column in columns] for record in ended]
     typer.echo(f"\n{tables.table([tables.plain(column.upper()) for column in columns], rows)}\n")
     if sweep.ranking.metric:
         typer.echo(tables.plain(sweep_files.describe_table(sweep.ranking)))

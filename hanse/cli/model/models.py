@@ -12,7 +12,7 @@ import typer
 from coordinator.models import model_store
 from federation.api import training as training_api
 from federation.apps import written_files
-from federation.models import app_metrics, stored_models
+from federation.models import app_metrics, figure_coverage, stored_models
 from hanse.cli.common import groups, help_pages, options, output, times
 from hanse.cli.model import model_comparison, stored
 from hanse.common.api_server import kube_api
@@ -174,7 +174,7 @@ def show(
 
 def _row(model: models.Listed) -> tables.Row:
     document = model.document
-    metrics = app_metrics.line(document["metrics"], model.deciding_metric)
+    metrics = app_metrics.line(document["metrics"], model.deciding_metric, figure_coverage.read(document))
     if document["metricsPhase"] == training_api.MetricPhase.TRAIN:
         metrics = f"not evaluated; in training: {metrics}"
     return {

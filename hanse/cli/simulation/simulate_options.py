@@ -101,7 +101,8 @@ Drills = Annotated[
     typer.Option(
         "--drill",
         metavar="EDGE@ROUND",
-        help="Kill an edge, EDGE.gate or `aggregator` when the round begins. Can be repeated.",
+        help="Kill an edge, EDGE.gate or `aggregator` when the round begins, and restart it. An edge stays "
+        "away if the training allows dropouts. Can be repeated.",
     ),
 ]
 Port = Annotated[

@@ -117,4 +117,5 @@ def _filter_sentences(rounds: Sequence[round_history.Round]) -> Iterator[str]:
 def _metrics(record: round_history.Round, deciding: str) -> str:
     """Return the metrics that say most about the model: those that were measured on test data."""
     phases = (record.phases[name] for name in sorted(record.phases, key=app_metrics.phase_rank))
-    return next((app_metrics.line(phase.metrics, deciding) for phase in phases if phase.metrics), "")
+    lines = (app_metrics.line(phase.metrics, deciding, phase.coverage) for phase in phases if phase.metrics)
+    return next(lines, "")

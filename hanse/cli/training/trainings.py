@@ -11,7 +11,6 @@ import typer
 
 from coordinator.models import training_status
 from coordinator.models.training_view import Training
-from federation.models import app_metrics
 from hanse.cli.common import groups, listings, options, output, times
 from hanse.cli.training import rounds, usage_table, watch
 from hanse.common.display import failure_report, tables
@@ -339,7 +338,7 @@ def _description(session: Session, training: Training, usage: dict[str, Any]) ->
         "clusters": training.columns.clusters,
     }
     if entry := training.main_entry:
-        values = app_metrics.line(entry["values"], training.deciding_metric)
+        values = training_status.describe_entry(entry, training.deciding_metric)
         facts["metrics"] = f"{values} (round {entry['round']})"
     if training.model:
         facts |= {"model": training.model.uri, "sha256": training.model.sha256}

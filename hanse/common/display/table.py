@@ -19,7 +19,6 @@ from federation.api import sentences
 from federation.api.statuses import failure_text
 from federation.api.statuses.reasons import ClusterState, TrainingPhase
 from federation.api.training import ClusterStatus, ClusterTransfer
-from federation.models import app_metrics
 
 _ENDED = {"state": "Ended", "message": "It participated until the training failed."}
 
@@ -131,7 +130,7 @@ def _head(status: training_status.Status) -> Iterator[tuple[Text, int]]:
     deciding = training_status.summary_metric(status)
     metrics = training_status.metrics(status, deciding)
     if metrics:
-        yield Text(f"round {metrics['round']}: {app_metrics.line(metrics['values'], deciding)}"), 1
+        yield Text(f"round {metrics['round']}: {training_status.describe_entry(metrics, deciding)}"), 1
     if status.privacy is not None:
         yield Text(status.privacy.message), _SENTENCE_LINES
     warnings = (

@@ -22,7 +22,6 @@ from federation.api import sentences
 from federation.api.statuses import reasons
 from federation.api.statuses.reasons import TrainingPhase
 from federation.api.training import ClusterStatus
-from federation.models import app_metrics
 from hanse.common.display import edge_lines, failure_report, table
 
 FIRST_REPORT_SECONDS = 30.0
@@ -226,10 +225,9 @@ class Lines(View):
         for entry in evaluations:
             if (key := (entry.round, entry.phase)) > self._round:
                 self._print_skipped_rounds(status, entry.round, of_total)
-                self._round, values = key, training_status.numbers(entry)["values"]
-                self._print_round(
-                    status, f"round {entry.round}{of_total}: {app_metrics.line(values, deciding)}"
-                )
+                self._round = key
+                figures = training_status.describe_entry(training_status.numbers(entry), deciding)
+                self._print_round(status, f"round {entry.round}{of_total}: {figures}")
         finished = status.current_round - 1
         if not evaluations and 0 < self._status.current_round <= finished:
             self._print_round(status, _describe_done(self._status.current_round, finished, of_total))

@@ -14,7 +14,7 @@ from coordinator.models.runs import Record
 from coordinator.models.training_view import Training
 from federation.api import meta
 from federation.api import training as training_api
-from federation.models import stored_models
+from federation.models import figure_coverage, stored_models
 from federation.models.cards import Card
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
@@ -93,7 +93,8 @@ def _metrics(
 ) -> dict[str, Any]:
     entries = [entry for entry in all_entries if entry["round"] == number]
     entry = training_status.main_entry(entries, deciding) or {}
-    return {"metrics": dict(entry.get("values", {})), "metricsPhase": entry.get("phase", "")}
+    coverage = figure_coverage.read(entry).to_fields()
+    return {"metrics": dict(entry.get("values", {})), "metricsPhase": entry.get("phase", ""), **coverage}
 
 
 def of_training(training: Training) -> Listed:

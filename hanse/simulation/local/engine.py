@@ -89,6 +89,9 @@ AGGREGATOR_END_SECONDS = parent_death.CLEAN_END_SECONDS + STOP_SECONDS
 """How long an aggregator may take to end by itself after its last report, with the app's exit handlers."""
 
 LINK_GRACE_SECONDS = 5.0
+RESTART_SECONDS = 300.0
+"""How long a round waits for an edge that a drill restarts. Its app may take minutes to load."""
+
 POOL_HEARTBEAT_SECONDS = 30.0
 MEMORY_INTERVAL_SECONDS = 0.25
 
@@ -106,7 +109,10 @@ NO_ISOLATION = (
 
 @dataclasses.dataclass(frozen=True)
 class Drill:
-    """Kills one edge (agent, gate and client), only its gate, or the aggregator when a round begins."""
+    """Kills one edge (agent, gate and client), only its gate, or the aggregator when a round begins.
+
+    Each restarts, except for an edge of a training that allows dropouts.
+    """
 
     edge: str
     round: int
@@ -222,6 +228,8 @@ class Simulation:
         )
         self._live_status = live_status.Writer(options.results)
         self._agents: dict[str, Child] = {}
+        self._restart_agent: dict[str, Callable[[], Coroutine[Any, Any, None]]] = {}
+        self._restarts: list[asyncio.Task[None]] = []
         self._drilled: set[Drill] = set()
         self._has_rounds_to_lose = asyncio.Event()
         self._recorded: checkpoints.Checkpoint | None = None
@@ -379,7 +387,8 @@ class Simulation:
         directory = state / "coordinator"
         directory.mkdir(mode=0o700, exist_ok=True)
         resumed = self._options.resumed
-        plan = scenario.with_accepted(self._plan, self._edges) if self._layout.pools else self._plan
+        must_know_edges = self._layout.pools or self._plan.training.spec.awaits_all_clusters
+        plan = scenario.with_accepted(self._plan, self._edges) if must_know_edges else self._plan
         settings = ["spec.suspend=true"] if resumed else []
         settings += [f"spec.retry={resumed.retry}"] if resumed and resumed.retry else []
         scenario.write_hub(scenario.with_settings(plan, settings), directory / "hub.yaml")
@@ -396,8 +405,8 @@ class Simulation:
             "resources": [str(directory / "hub.yaml")],
             "join_tokens": tokens,
             # All edges run on this machine, so wait for each of them at the start, but only briefly for a
-            # lost one.
-            "link_grace_seconds": LINK_GRACE_SECONDS,
+            # lost one that no drill restarts.
+            "link_grace_seconds": RESTART_SECONDS if self._restarts_edges else LINK_GRACE_SECONDS,
             "start_grace_seconds": START_SECONDS + self._further_seconds,
             "model_store": f"file://{self._options.results / _MODELS}",
             "interim_models": str(self._options.results / _INTERIM_MODELS),
@@ -475,7 +484,11 @@ class Simulation:
         async def start_agent(edge: scenario.Edge) -> None:
             report = edge_reports.file(self._options.results, edge.name)
             config = self._agent_config(edge, endpoints, state, logs) | {"owner_report": str(report)}
-            await start(edge.name, "edge_agent", state / "edges" / edge.name, config, edge.name)
+            start_with = functools.partial(start, edge.name, "edge_agent", state / "edges" / edge.name)
+            self._restart_agent[edge.name] = functools.partial(
+                start_with, config | {"keeps_earlier_clients": True}, edge.name
+            )
+            await start_with(config, edge.name)
 
         async def start_pool(name: str, edges: Sequence[scenario.Edge]) -> None:
             (state / name).mkdir(mode=0o700)
@@ -523,6 +536,7 @@ class Simulation:
         """End all processes, even if the call is cancelled: a checkpoint needs files that are at rest."""
 
         async def stop_in_order() -> None:
+            await asyncio.gather(*self._restarts, return_exceptions=True)
             if not self._has_ended:  # otherwise the journal would record that the edges were lost
                 await coordinator.stop(STOP_SECONDS)
             await asyncio.gather(*(agent.stop(STOP_SECONDS) for agent in self._agents.values()))
@@ -615,11 +629,30 @@ class Simulation:
                 self._view.note(f"drill: {drill.edge} is killed in round {round_number}")
                 if drill.edge in self._agents:
                     self._agents[drill.edge].send(signal.SIGKILL)
+                    if self._restarts_edges:
+                        self._restarts.append(
+                            asyncio.create_task(self._restart(self._agents[drill.edge], drill))
+                        )
                     continue
                 for pid, name in memory.named_processes(self._options.results / outcomes.LOGS):
                     if name == drill.edge:
                         with contextlib.suppress(ProcessLookupError):
                             os.kill(pid, signal.SIGKILL)
+
+    @property
+    def _restarts_edges(self) -> bool:
+        kills_edge = any(drill.edge == edge.name for drill in self._options.drills for edge in self._edges)
+        return kills_edge and not self._plan.training.spec.allows_dropouts
+
+    async def _restart(self, killed: Child, drill: Drill) -> None:
+        await asyncio.wait({killed.exit_status})
+        if (restart := self._restart_agent.pop(drill.edge, None)) is None:
+            return  # another drill has hit the same process
+        try:
+            await restart()
+        finally:
+            self._restart_agent[drill.edge] = restart
+        self._view.note(f"drill: {drill.edge} restarts")
 
     def _add_late_drills(self, outcome: outcomes.Outcome) -> None:
         for drill in self._options.drills:

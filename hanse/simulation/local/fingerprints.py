@@ -38,6 +38,7 @@ _Contents = list[tuple[str, object]]
 _MAY_CHANGE = (
     "spec.app.source",  # the app's files are compared
     "spec.client.onStateLoss",
+    "spec.clusters.minimum",
     "spec.model.from",  # the journal has a copy
     "spec.model.keepRounds",
     "spec.round.deadlineSeconds",

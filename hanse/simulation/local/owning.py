@@ -25,7 +25,7 @@ def with_approvals(session: Session, plan: scenario.Scenario, name: str) -> scen
             f"--as-owner {name}: no edge of this name has the dataset {spec.dataset}"
             + (f"; choose one of {sentences.listed(choices)}" if choices else "")
         )
-    minimum = max(spec.clusters.minimum, min(len(choices), spec.clusters.maximum))
+    minimum = max(spec.clusters.required, min(len(choices), spec.clusters.maximum))
     session.note(
         f"--as-owner sets `approval: Manual` in the rules of {name}, and spec.clusters.minimum to "
         f"{minimum}; approve the training in the web UI"

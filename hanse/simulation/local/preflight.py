@@ -210,7 +210,7 @@ def check_dataset_and_quorum(scenario: Scenario) -> None:
             + (f"they offer {', '.join(offered)}" if offered else "no edge offers any dataset")
         )
     selected = scenario.selected_edges
-    if spec.clusters.minimum > len(selected):
+    if spec.clusters.required > len(selected):
         total = len(scenario.edges)
         supply = f"there are {total} edges"
         if len(selected) < total:

@@ -177,7 +177,7 @@ def _with_parts(plan: scenario.Scenario, parts: Sequence[Path]) -> scenario.Scen
         for cluster in resized.clusters
     )
     minimum = plan.training.spec.clusters.minimum
-    needs_all = minimum == len(plan.edges) or minimum > len(parts)
+    needs_all = minimum is not None and (minimum == len(plan.edges) or minimum > len(parts))
     settings = [f"spec.clusters.minimum={len(parts)}"] if needs_all else []
     return scenario.with_settings(dataclasses.replace(plan, edges=edges, clusters=clusters), settings)
 

@@ -255,7 +255,7 @@ export class TrainingPage {
     const { resume, wasCutShort } = this.training;
     if (!resume && !wasCutShort) return el("section", { hidden: true });
     const content = resume
-      ? [el("p", {}, wasCutShort ? "To continue where it stopped, run this command:" : "If the cause was outside the app, remove it and run this command:"), el("p", { class: "path" }, el("code", {}, resume))]
+      ? [el("p", {}, wasCutShort ? "To continue where it stopped, run this command:" : "If the cause was outside the app and the data, remove it and run this command:"), el("p", { class: "path" }, el("code", {}, resume))]
       : el("p", {}, "It cannot be resumed, because this machine has no checkpoint of it. Run the simulation again.");
     return el("section", { class: "card", id: "resume" }, el("h2", {}, "Continue this simulation"), content);
   }
@@ -269,7 +269,9 @@ export class TrainingPage {
     // The status of 0.8.0 tells of noise only at the end, but each round has the notices of its gates.
     const replies = Object.values(this.record?.phases?.Train?.clusters ?? {});
     const noise = words.noise(this.training, this.name, this.training.hasNoise || replies.some(({ notices }) => notices?.includes("NoiseAdded")));
-    return tile(sentenceCase(words.seriesName(this.name)), el("p", { class: "big" }, words.value(result.value, this.name)), noise, ...result.sentences, sharing, ...direction);
+    const covered = this.training.partial[this.name];
+    const partial = covered && `It covers only ${covered}.`;
+    return tile(sentenceCase(words.seriesName(this.name)), el("p", { class: "big" }, words.value(result.value, this.name)), partial, noise, ...result.sentences, sharing, ...direction);
   }
 
   model() {

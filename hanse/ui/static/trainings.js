@@ -177,7 +177,9 @@ function valueCell({ id, of, isMetric }, training) {
   const value = of(training);
   if (!isMetric) return el("td", { class: "setting" }, setting(value?.replace(/^sha256:(.{7}).*/, "$1")));
   const noise = !isMissing(value) && words.noise(training, id);
-  return el("td", { class: "figure" }, words.value(value), noise && [" ", el("span", { class: "flag late", title: noise }, "noisy")]);
+  const covered = !isMissing(value) && training.partial[id];
+  const partial = covered && [" ", el("span", { class: "flag late", title: `It covers only ${covered}.` }, "partial")];
+  return el("td", { class: "figure" }, words.value(value), partial, noise && [" ", el("span", { class: "flag late", title: noise }, "noisy")]);
 }
 
 const bestFlag = () => el("span", { class: "flag best" }, "best");

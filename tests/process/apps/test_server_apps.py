@@ -204,17 +204,18 @@ async def test_files_of_a_server_app_are_stored_with_its_model(has_arrays: bool,
 
 @pytest.mark.machine
 async def test_a_store_without_room_for_the_files_keeps_the_model(tmp_path: Path) -> None:
-    """The training ends, and does not wait for the room that a checkpoint of the ServerApp needs."""
+    """The training fails, and does not wait for the room that a checkpoint of the ServerApp needs."""
     writing = federations.SERVER_APP + "\nimport os\nopen('last.pt', 'wb').write(os.urandom(2**21))\n"
     directory = federations.SimulationFiles(federations.honest(1), server_app=writing).write(
         tmp_path / "federation"
     )
     with disks.mounted(tmp_path, 1) as disk:
-        await hanse_host.run(
-            directory / "app", [{"name": "a"}, {"name": "b"}], {"rounds": 1}, tmp_path / "run",
-            spec={"clusters": {"minimum": 2}},
-            settings={"stores_files": True, "model_store": disk.path.as_uri()},
-        )  # fmt: skip
+        with pytest.raises(RuntimeError, match=r"^FilesNotStored: .* there is no space for the files"):
+            await hanse_host.run(
+                directory / "app", [{"name": "a"}, {"name": "b"}], {"rounds": 1}, tmp_path / "run",
+                spec={"clusters": {"minimum": 2}},
+                settings={"stores_files": True, "model_store": disk.path.as_uri()},
+            )  # fmt: skip
         (card,) = disk.path.rglob("card.json")
         assert json.loads(card.read_text())["files"] == {}
         assert not (card.parent / written_files.ARCHIVE).exists()

@@ -121,13 +121,12 @@ def test_refused_numbers(behaviour: str, numbers: running.Run) -> None:
 
 
 def test_metric_that_is_not_finite(numbers: running.Run) -> None:
-    """It is averaged over the other edges, and status names the one that lacks it."""
+    """A loss that is NaN on real rows makes the pooled loss NaN, and the update still counts."""
     losses = [entry["values"]["loss"] for entry in numbers.report["metrics"] if entry["phase"] == "Train"]
 
-    assert losses == [0.5, 0.5]
+    assert losses == [None, None]
     entry = numbers.cluster("nan-metric")
-    assert (entry["state"], entry["reason"], entry["examples"]) == ("Completed", "MetricMissing", 10), entry
-    assert "loss" in entry["message"]
+    assert (entry["state"], entry["reason"], entry["examples"]) == ("Completed", "", 10), entry
 
 
 def test_no_examples(numbers: running.Run) -> None:

@@ -75,6 +75,8 @@ def fail_in_round_2(place: Path, fault: str, rule: dict | None = None) -> dict:
     project = write_project(place, fault, rule)
     failed = running.complete(place, "simulate", project, "--no-pool", "-o", "json")
     assert failed.process.returncode == 1 and "simulate --resume" in failed.stderr, failed.diagnostics()
+    accepts_loss = "--set spec.client.onStateLoss=Continue" in failed.stderr.partition("to continue: ")[2]
+    assert accepts_loss == (failed.report["reason"] == "ClientStateLost")
     return failed.report
 
 
@@ -97,8 +99,10 @@ def test_it_gives_the_undisturbed_model_when_the_cause_is_gone(tmp_path: Path) -
 
 
 def test_the_advised_fraction_lets_it_go_on_without_the_edge(tmp_path: Path) -> None:
-    assert "set spec.round.minimumFraction" in fail_in_round_2(tmp_path, "share-is-gone")["message"]
-    assert resume(tmp_path, 'spec.round.minimumFraction="0.5"') == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)
+    message = fail_in_round_2(tmp_path, "share-is-gone")["message"]
+    steps = "`hanse simulate --resume`", "`hanse simulate --resume --set spec.round.minimumFraction=0.5`"
+    assert message.index(steps[0]) < message.index(steps[1]) < message.index("run the simulation again")
+    assert resume(tmp_path, "spec.round.minimumFraction=0.5") == pytest.approx(2 + 3 + (3 + 6 + 6) / 3)
 
 
 def test_a_lost_state_ends_it_until_the_user_accepts_the_loss(tmp_path: Path) -> None:
@@ -135,4 +139,35 @@ def test_a_reset_module_variable_is_no_loss_and_the_card_names_it(tmp_path: Path
     assert done.report["state"] == "Completed", done.diagnostics()
     card = json.loads((tmp_path / "run/card.json").read_text())
     assert card["reset_variables"] == {"edge-3": ["tiny.client_app.SEEN"]} and not card["state_losses"]
+    assert "at edge-3 has reset tiny.client_app.SEEN" in done.report["message"]
     assert float(load_file(tmp_path / "run/model.safetensors")["bias"][0]) == pytest.approx(12)
+
+
+MINIMUM = {"minimumExamples": 1}
+EVALUATION = """
+
+@app.evaluate()
+def evaluate(message, context):
+    if context.node_config["name"] == "edge-3":
+        raise MemoryError("the test set does not fit")
+    return Message(RecordDict({"metrics": MetricRecord({"loss": 1.0, "num-examples": 1})}), reply_to=message)
+"""
+
+
+@pytest.mark.parametrize("has_minimum", [False, True])
+def test_an_evaluation_that_a_gate_stops_is_missing_unless_the_rule_has_a_minimum(
+    tmp_path: Path, has_minimum: bool
+) -> None:
+    release = {"arrays": ["*"], "metrics": "EachRound", "replyIntervalSeconds": 0}
+    project = write_project(tmp_path, "nothing", {"release": release | MINIMUM if has_minimum else release})
+    (project / "app/tiny/client_app.py").write_text(CLIENT_APP + EVALUATION)
+
+    done = running.complete(tmp_path, "simulate", project, "--pool", "--keep", "run")
+
+    if has_minimum:
+        assert done.process.returncode == 0, done.diagnostics()
+        assert "loss 1.000 (2 of 3 clusters)" in done.stdout
+        assert "1.000 (2 of 3 clusters)" in running.complete(tmp_path, "models", "describe", "run").stdout
+    else:
+        report = json.loads((tmp_path / "run/report.json").read_text())
+        assert report["reason"] == "ReplyStopped" and "edge-3" in report["message"], done.diagnostics()

@@ -161,6 +161,7 @@ def test_drill_that_the_quorum_outlives(tmp_path: Path) -> None:
     lost = run.cluster("edge-2")
     assert lost["state"] == "Lost", lost
     assert lost["reason"] == "LinkLost"
+    assert "The members have changed: edge-2 left after round 1." in run.report["message"]
     assert len(lost["message"].split()) > 4
     assert run.cluster("edge-1")["state"] == run.cluster("edge-3")["state"] == "Completed"
     run.assert_nothing_left()
@@ -170,8 +171,9 @@ def test_drill_that_breaks_the_quorum(tmp_path: Path) -> None:
     """Three of three are needed: Failed, QuorumLost, and the sentence names the edge; no hang, and what was
     trained before is kept.
     """
+    spec = _spec(rounds=4, minimum=3) | federations.WITH_DROPOUTS
     edges = federations.honest(3) | {"edge-2": HANGS}
-    scenario = federations.SimulationFiles(edges, _spec(rounds=4, minimum=3)).write(tmp_path / "scenario")
+    scenario = federations.SimulationFiles(edges, spec).write(tmp_path / "scenario")
 
     run = running.simulate(tmp_path, scenario, "--drill", "edge-2@2", environment=QUICKLY_LOST)
 
@@ -180,23 +182,24 @@ def test_drill_that_breaks_the_quorum(tmp_path: Path) -> None:
     assert run.report["reason"] == "QuorumLost", run.report
     assert "edge-2" in run.report["message"]
     assert run.report["message"].startswith("Round ")
-    again = "then run the simulation again"
+    again = "then continue in round 2 with `hanse simulate --resume`"
     assert f"{again}. The model of round 1 is kept." in run.report["message"]
     assert np.all(safetensors.load_file(run.report["model"]["path"])["bias"] == 1)
     run.assert_nothing_left()
 
 
 @pytest.mark.full
-def test_drill_that_kills_the_aggregator(
-    start: Any, tmp_path: Path, signals: Path, undisturbed: dict[str, Any]
+@pytest.mark.parametrize("target", ["aggregator", "edge-1"])
+def test_drill_that_kills_what_the_training_needs(
+    start: Any, tmp_path: Path, signals: Path, undisturbed: dict[str, Any], target: str
 ) -> None:
-    """Another aggregator continues: all rounds are done, and the model is that of a run without the drill."""
+    """It restarts: all rounds are done, and the model is that of a run without the drill."""
     gate = signals / "edge-1.train-2"
     gate.touch()
     scenario = counting.scenario(tmp_path, signals)
 
-    run = start("simulate", scenario, "--drill", "aggregator@2", environment=OWN_FORK_SERVER)
-    run.until(lambda: "drill: aggregator is killed in round 2" in run.stdout, "the drill")
+    run = start("simulate", scenario, "--drill", f"{target}@2", environment=OWN_FORK_SERVER)
+    run.until(lambda: f"drill: {target} is killed in round 2" in run.stdout, "the drill")
     gate.unlink()
 
     assert run.wait() == 0, run.diagnostics()

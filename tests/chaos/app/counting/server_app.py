@@ -22,5 +22,6 @@ def main(grid: Grid, context: Context) -> None:
     """Do what a manifest can also say: tests/chaos/scenario.py."""
     config = context.run_config
     arrays = first_model(int(config["model-bytes"]))
-    strategy = FedAdam(fraction_train=1.0, fraction_evaluate=1.0, min_available_nodes=2)
+    fraction = float(config["fraction"])
+    strategy = FedAdam(fraction_train=fraction, fraction_evaluate=fraction, min_available_nodes=2)
     strategy.start(grid=grid, initial_arrays=arrays, num_rounds=int(config["num-server-rounds"]))

@@ -147,15 +147,12 @@ def test_nodes_have_the_names_of_their_clusters(driving: fakes.Driving) -> None:
     assert {node.name for node in nodes} == {A, B}
 
 
-def test_a_cluster_that_joins_after_the_first_round_is_named(driving: fakes.Driving) -> None:
-    driving.progress.rules = events.RoundRules(needs_members=True)
+def test_a_listed_cluster_is_a_member_before_it_gets_a_message(driving: fakes.Driving) -> None:
     driving.join(A)
     driving.grid.get_node_ids()
-    driving.grid.send_and_receive([ask(A), ask(A)])
     driving.join(A, B)
-    assert driving.grid.get_node_ids() == sorted(NODES)
-    notes = driving.grid._history.notes.describe(was_restarted=False)
-    assert notes == [f"The first round was without {B}, which joined later."]
+    clusters = driving.progress.report().clusters
+    assert (clusters[A].is_member, clusters[B].is_member) == (True, False)
 
 
 def test_a_node_that_is_not_there_is_an_error_reply(driving: fakes.Driving) -> None:

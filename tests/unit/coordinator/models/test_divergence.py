@@ -43,6 +43,27 @@ def test_other_courses_have_not(metric: str, values: list[float | None], first_r
     assert not sentence(metric, values, first_round)
 
 
+@pytest.mark.parametrize(
+    ("last", "has_diverged"),
+    [
+        ({"loss": 0.15, "kl_loss": 0.1}, False),
+        ({"loss": 40.0, "kl_loss": 0.001}, False),
+        ({"loss": 40.0, "kl_loss": 0.1}, True),
+        ({"loss": None, "kl_loss": 0.1}, True),
+    ],
+)
+def test_every_loss_must_have_grown(last: dict[str, float | None], has_diverged: bool) -> None:
+    first = {"round": 1, "phase": "Evaluate", "values": {"loss": 3.59, "kl_loss": 0.001}}
+    assert bool(divergence.find([first, first | {"round": 9, "values": last}])) == has_diverged
+
+
+def test_a_list_of_runs_does_not_compare_figures_of_other_clusters() -> None:
+    first = {"round": 1, "phase": "Evaluate", "values": {"mse": 0.01}}
+    last = first | {"round": 2, "values": {"mse": 1.0}}
+    assert divergence.find([first, last])
+    assert not divergence.find([first, last | {"coverage": {"members": 3, "replied": 1}}])
+
+
 def test_lists_name_a_diverged_run_and_json_keeps_its_state(tmp_path: Path) -> None:
     histories.swept(tmp_path / "wild", [0.01, 0.5])
     histories.swept(tmp_path / "slow", [0.9, 0.8])

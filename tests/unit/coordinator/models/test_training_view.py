@@ -16,7 +16,7 @@ KEEP = {"keep": {"metric": "auc", "mode": "Min"}}
 def test_a_training_without_a_spec_has_the_defaults_of_the_api(resource: dict[str, Any]) -> None:
     training = Training(resource)
     assert (training.dataset, training.app_config_map, training.deciding_metric) == (None, None, "")
-    assert (training.spec.clusters.minimum, training.spec.round.deadline_seconds) == (1, 600)
+    assert (training.spec.clusters.required, training.spec.round.deadline_seconds) == (1, 600)
 
 
 @pytest.mark.parametrize(

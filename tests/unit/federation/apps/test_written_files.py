@@ -43,7 +43,7 @@ def test_above_the_limit_the_smallest_files_are_stored(
         (tmp_path / name).write_bytes(bytes(size))
     packed = written_files.pack(tmp_path, {}, tmp_path.with_suffix(".zip"))
     assert packed.sizes == {"results.csv": 3}
-    assert "b.pt and 1 more could not be stored" in packed.about_left_out()
+    assert packed.about_left_out().endswith("it does not have b.pt and 1 more")
 
 
 def test_an_app_that_wrote_nothing_has_no_archive(tmp_path: Path) -> None:

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from hanse.results import live_status, outcomes, run_logs
+from hanse.results import live_status, outcomes, resume_advice, run_logs
 
 ON_HUB = "Any words about `hanse token create` and kubectl."
 OF_0_8 = "It broke; fix it, then delete the training (kubectl -n lab delete ft ward) and apply it again."
@@ -51,3 +51,12 @@ def test_the_log_of_an_older_aggregator_has_the_step_of_a_simulation(tmp_path: P
     shown = []
     run_logs.read(tmp_path, "", 0, lambda _, line: shown.append(line))
     assert shown == ["It broke; fix it, then run the simulation again."]
+
+
+def test_the_resume_after_a_missed_deadline_raises_it(tmp_path: Path) -> None:
+    failure = {"type": "Failed", "status": "True", "reason": "DeadlineExceeded", "message": "Too late."}
+    status = {"phase": "Failed", "conditions": [failure]}
+    training = {"spec": {"round": {"deadlineSeconds": 7}}, "status": status}
+    (tmp_path / live_status.FILE).write_text(json.dumps({"training": training, "clusters": []}))
+    command = resume_advice.suggest_command(tmp_path, "run")
+    assert command.endswith("simulate --resume run --set spec.round.deadlineSeconds=70")

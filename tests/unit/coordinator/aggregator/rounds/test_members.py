@@ -64,7 +64,7 @@ def test_a_missing_reply_ends_the_training(kind: events.Kind, fault, reason: str
     output = start().handle(push("1", *ALL, kind=kind), reply("a", 1), reply("b", 2), fault)
     assert read_end(output) == reason
     (failure,) = only(output, instructions.FailTraining)
-    assert "Missing: edge-03" in failure.message and "set spec.round.minimumFraction" in failure.remedy
+    assert "Missing: edge-03" in failure.message
 
 
 @pytest.mark.parametrize("sender", [events.Sender.OWN_LOOP, events.Sender.OLDER_API])
@@ -230,3 +230,49 @@ def test_a_refused_update_gets_the_remedy_of_its_check() -> None:
     output = start().handle(push("1", *ALL), reply("a", 1), reply("b", 2), refused)
     (failure,) = only(output, instructions.FailTraining)
     assert "learning rate" in failure.remedy and "minimumFraction" not in failure.remedy
+
+
+@pytest.mark.parametrize(
+    ("timeout", "reason", "step"),
+    [(8, "AppTimeoutExceeded", "timeout that the ServerApp"), (3600, "DeadlineExceeded", "deadlineSeconds")],
+)
+def test_the_advice_names_the_limit_that_has_ended_the_round(timeout: int, reason: str, step: str) -> None:
+    batch = dataclasses.replace(push("1", *ALL), timeout_seconds=timeout)
+    late = events.TimePassed(min(timeout, RULES.deadline_seconds) + 1)
+    (failure,) = only(start().handle(batch, reply("a", 1), reply("b", 2), late), instructions.FailTraining)
+    assert failure.reason == reason and step in failure.remedy
+
+
+STOPPED = events.Errored(release.STOPPED_CODE, "the gate stopped the reply", is_withheld=True)
+
+
+def stopped(message_id: str, node: int, now: float = 2) -> events.ReplyArrived:
+    """Return the error of a gate whose rule sets no minimumExamples."""
+    return events.ReplyArrived(message_id, node, STOPPED, now, may_be_too_small=False)
+
+
+@pytest.mark.parametrize("place", range(3))
+@pytest.mark.parametrize("is_one_batch", [True, False], ids=["strategy", "older API"])
+def test_a_stopped_evaluation_is_missing_if_another_edge_answers(place: int, is_one_batch: bool) -> None:
+    groups = [ALL] if is_one_batch else [[pair] for pair in ALL]
+    batches = [push(group[0][0], *group, kind=events.Kind.EVALUATE) for group in groups]
+    replies = [reply("a", 1), reply("b", 2)]
+    replies.insert(place, stopped("c", 3))
+    (failure,) = only(start().handle(*batches, *replies), instructions.FailTraining)
+    assert "edge-03 (stopped at the gate)" in failure.message
+
+
+def test_an_evaluation_that_every_gate_stops_is_neither_retried_nor_missing() -> None:
+    machine = start(dataclasses.replace(RULES, maximum_retries=1))
+    output = machine.handle(push("1", *ALL, kind=events.Kind.EVALUATE), *(stopped(*pair) for pair in ALL))
+    assert read_end(output) == "closed" and not only(output, instructions.RenewMessage)
+
+
+@pytest.mark.parametrize("place", range(3))
+def test_a_stopped_evaluation_gets_the_retries_of_an_error(place: int) -> None:
+    machine = start(dataclasses.replace(RULES, maximum_retries=1))
+    replies = [reply("a", 1), reply("b", 2)]
+    replies.insert(place, stopped("c", 3))
+    output = machine.handle(push("1", *ALL, kind=events.Kind.EVALUATE), *replies)
+    assert len(only(output, instructions.RenewMessage)) == 1 and not read_end(output)
+    assert read_end(machine.handle(reply("c", 3, now=9))) == "closed"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import zipfile
 from pathlib import Path
 
 import numpy as np
@@ -12,6 +13,7 @@ from coordinator.aggregator import config, final_report, progress_collector
 from coordinator.aggregator.serverapp import model_saving
 from coordinator.models import model_store
 from federation.api import training
+from federation.apps import written_files
 
 SPEC = {"app": {"source": {"path": "app"}}, "dataset": "heart"}
 
@@ -86,3 +88,29 @@ def test_a_training_that_can_continue_ends_without_its_model(
     finished = store_after(failures, reason, tmp_path)
     assert (finished.reason, finished.model_uri) == (reason, "")
     assert finished.render().endswith("The journal keeps the finished rounds.")
+
+
+@pytest.mark.parametrize("count", [written_files.MAXIMUM_FILES, written_files.MAXIMUM_FILES + 1])
+def test_files_above_the_limit_are_kept_and_the_training_has_not_completed(
+    tmp_path: Path, count: int
+) -> None:
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/largest.pt").write_bytes(b"weights")
+    for number in range(count - 1):
+        (tmp_path / f"app/{number}.csv").touch()
+    settings = configure(tmp_path).model_copy(update={"stores_files": True})
+    spec = training.FederatedTrainingSpec.model_validate(SPEC)
+    saver = model_saving.ModelSaver(settings, spec, progress_collector.Collector(), lambda: None, frozenset)
+
+    ended = final_report.build("AllRoundsDone", "It has ended.")
+    ended = saver.store(ended, ArrayRecord([np.ones(2)]), 5, model_saving.Origin({}))
+
+    is_above = count > written_files.MAXIMUM_FILES
+    assert (ended.succeeded, ended.reason) == (
+        not is_above,
+        "FilesNotStored" if is_above else "AllRoundsDone",
+    )
+    archive = "surplus-files.zip" if is_above else "files.zip"
+    assert (archive in ended.cause) == is_above
+    with zipfile.ZipFile(Path(ended.model_uri.removeprefix("file://"), archive)) as files:
+        assert files.read("largest.pt") == b"weights"

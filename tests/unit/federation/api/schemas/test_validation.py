@@ -47,7 +47,7 @@ def parsed(document: dict[str, Any]) -> Any:
 def test_defaults_of_a_training() -> None:
     """The smallest training comes out with every default in place."""
     spec = parsed(a_training()).spec
-    assert spec.clusters == training.Clusters(minimum=1, maximum=1000)
+    assert spec.clusters == training.Clusters(minimum=None, maximum=1000)
     assert spec.round == training.Round(
         deadline_seconds=600, minimum_fraction=None, late_replies=training.LateReplies.DISCARD
     )
