@@ -10,12 +10,12 @@ from collections.abc import Callable, Sequence
 from edge_agent.agent import backends, lifecycle
 from edge_agent.agent.clients import client_workloads, setups
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.gate_control import begun_trainings, revisions
+from edge_agent.agent.gate_control import allowances, begun_trainings, revisions
 from edge_agent.agent.owner import owner_files
 from edge_agent.agent.sample_and_aggregate import admission
 from edge_agent.gate.filtering import approval_counts
-from edge_agent.policy import combining, decision, idle_clients, shortfalls
-from federation.api.statuses import reasons
+from edge_agent.policy import combining, decision, idle_clients, projects, shortfalls
+from federation.api.statuses import cluster_reasons, reasons
 from federation.telemetry import logs
 from federation.wire.messages import assignments
 
@@ -100,6 +100,8 @@ class Decider:
         decided = self.admission.restrict(assignment, request, decided, offer.protection, competing)
         if isinstance(decided, decision.Allowed):
             decided = idle_clients.restrict(self._cluster, decided, keeps_state=self._backend.keeps_state)
+        if isinstance(decided, decision.Allowed):
+            decided = self._admit_to_allowance(assignment, request, decided)
         if not isinstance(decided, decision.Allowed):
             return decided
         # 3. The setup describes what a client gets. The lifecycle replaces a client whose setup differs.
@@ -122,17 +124,15 @@ class Decider:
         self, assignment: assignments.Checked, request: decision.Request, decided: decision.Decision
     ) -> decision.Decision:
         """Add what the rules alone do not know: who can change them, and what is left of an approval."""
-        if (
-            isinstance(decided, decision.Waiting)
-            and decided.reason is reasons.ClusterReason.RELEASE_TOO_NARROW
-        ):
-            if self._backend.is_simulated:  # its rules are copies, which nobody changes
+        if isinstance(decided, decision.Waiting) and decided.reason in cluster_reasons.WAITS_FOR_AN_EDIT:
+            if self._backend.is_simulated:  # its manifests are copies, which nobody changes
                 return decision.Refused(decided.reason, decided.rule, decided.message)
         elif (
             isinstance(decided, decision.Allowed)
             and decided.approval
             and decided.verdict
             and request.statement
+            and not decided.allowance
         ):
             name = client_workloads.make_name(assignment.uid, assignment.name)
             used = approval_counts.read_before_start(
@@ -140,6 +140,36 @@ class Decider:
             )
             return shortfalls.check_allowance(request, decided, used) if used else decided
         return decided
+
+    def _admit_to_allowance(
+        self, assignment: assignments.Checked, request: decision.Request, allowed: decision.Allowed
+    ) -> decision.Decision:
+        """Reserve a run's replies in its project's allowance, or ask the owner for a new one."""
+        if allowed.allowance is None or allowed.approval is None or allowed.verdict is None:
+            return allowed
+        store, name = (
+            self._backend.gate.allowances,
+            client_workloads.make_name(assignment.uid, assignment.name),
+        )
+        request = dataclasses.replace(request, project=allowed.verdict.terms.project or "")
+        admission, replies = store.read_admission(name), request.terms.count_replies()
+        if admission.approval != allowed.approval or admission.replies < replies:
+            needed = store.count_unsent(name, replies)
+            remaining = store.count_remaining(allowed.approval, allowed.allowance, without=name)
+            if remaining is None or remaining < needed:
+                return projects.ask_for_more(request, allowed, remaining, needed)
+            admission = allowances.Admission(
+                approval=allowed.approval, replies=replies, remaining=remaining - needed
+            )
+            try:
+                store.admit(name, admission)
+            except OSError as error:
+                message = (
+                    f"{self._cluster} cannot count this run's replies ({error.strerror}); ask its owner to "
+                    "check the gate's volume"
+                )
+                return decision.Waiting(reasons.ClusterReason.STORAGE_FULL, allowed.rule, None, message)
+        return dataclasses.replace(allowed, remaining_replies=admission.remaining)
 
     def build_request(self, assignment: assignments.Checked, offer: offers.Offer) -> decision.Request:
         request = decision.read_request(
@@ -154,6 +184,17 @@ class Decider:
         kept_rules = begun_trainings.find_kept_rules(state_directory, assignment, request)
         if not kept_rules and servers is not None:
             kept_rules = servers.find_kept_rules(assignment)
+        if request.statement is not None:
+            store = self._backend.gate.allowances
+            admission = store.read_admission(client_workloads.make_name(assignment.uid, assignment.name))
+            request = dataclasses.replace(
+                request,
+                is_private=offer.protection is not None,
+                ledger=None
+                if self._backend.is_simulated
+                else store.read_ledger(),  # a resumed run has other files
+                admission=(admission.approval, admission.replies),
+            )
         return dataclasses.replace(request, kept_rules=kept_rules) if kept_rules else request
 
     def find_offer(self, dataset: str) -> offers.Offer | None:

@@ -68,6 +68,7 @@ class Report:
     log_tail: tuple[str, ...] = ()
     losses: tuple[str, ...] = ()
     withheld_metrics: tuple[str, ...] = ()
+    remaining_replies: int | None = None
 
 
 Task = FetchBundle | RequestCertificate | DropCertificate | StartClient | StopClient | Discard

@@ -14,6 +14,7 @@ from edge_agent.policy import decision, reviews, rules
 from federation.api import meta
 from federation.api.dataset import MOST_LISTED_TRAININGS, ClientUse
 from federation.api.owner_rules import approvals
+from federation.api.policy import EdgePolicy
 from federation.telemetry import logs
 from federation.wire.messages import assignments
 
@@ -71,6 +72,9 @@ class OwnerView:
         self._refresh_clients(asyncio.get_running_loop().time())
         usage = owner_usage.Usage(
             waiting=waiting,
+            allowances={
+                policy.name: tuple(self._list_allowances(policy, now)) for policy in declared.policies
+            },
             trainings={dataset: sorted(trainings) for dataset, trainings in in_use.items()},
             clients=self._clients,
             budgets=budgets,
@@ -78,6 +82,20 @@ class OwnerView:
             empty_datasets=empty_datasets,
         )
         await self._backend.show_usage(usage)
+
+    def _list_allowances(self, policy: EdgePolicy, now: dt.datetime) -> Iterator[approvals.Allowance]:
+        try:
+            verdicts = approvals.verdicts_in(policy.metadata.annotations.get(approvals.ANNOTATION, ""))
+        except ValueError:  # the policy's condition says so
+            return
+        for verdict in approvals.list_latest(verdicts)[-approvals.MOST_ALLOWANCES :]:
+            store, remaining = self._backend.gate.allowances, 0
+            is_counted = self._backend.is_simulated or verdict.ledger == store.read_ledger()
+            if is_counted and not verdict.has_expired(now):
+                remaining = max(store.count_remaining(verdict.id, verdict.allowance) or 0, 0)
+            yield approvals.Allowance(
+                project=verdict.terms.project or "", replies=verdict.allowance, remaining_replies=remaining
+            )
 
     def _refresh_clients(self, now: float) -> None:
         clients = self._lifecycle.list_idling(now)[:MOST_LISTED_TRAININGS]

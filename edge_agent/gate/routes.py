@@ -17,6 +17,7 @@ import pydantic
 
 from edge_agent.policy.privacy import budget
 from federation.api.owner_rules.release import Release
+from federation.api.owner_rules.statements import Sharing
 from federation.policy.aggregators import Demand
 from federation.policy.members import Masks
 from federation.system import durable
@@ -66,6 +67,10 @@ class Route(pydantic.BaseModel):
     """Bounds the replies of a route that filters, beside `release`."""
     approval: Annotated[str, pydantic.Field(pattern=r"^[0-9a-f]{64}$")] | None = None
     """All routes with this approval, also earlier ones, share the bound of their replies."""
+    allowance: int | None = None
+    """That shared bound for the runs of a project; None if it is the bound of one training."""
+    sharing: Sharing | None = None
+    """Set if the gate keeps the model that the app evaluates; see `shared_models`."""
     privacy: budget.PrivateTraining | None = None
     """Set for a private dataset, always together with `release`."""
     examples: int | None = None

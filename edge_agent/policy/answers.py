@@ -31,10 +31,14 @@ def summarise(allowed: decision.Allowed, *, dataset_bytes: int | None, examples:
     answer = ["Raw records can leave this edge if the app hides them in the numbers that it may send."]
     if release is not None:
         most_bytes = release_words.bytes_per_training(release, allowed.approved_replies)
+        source, extent = "your rule lists", "this training"
+        if allowed.allowance is not None:
+            most_bytes = release_words.bytes_in_allowance(release, allowed.allowance)
+            source, extent = "you approve", "all runs of this approval"
         answer.append(
-            "Your gate releases only the model's weights and the metrics that your rule lists: at most "
-            f"{sentences.size(most_bytes)} in this "
-            f"training{_compare_with_data(most_bytes, dataset_bytes, examples)}."
+            f"Your gate releases only the model's weights and the metrics that {source}: at most "
+            f"{sentences.size(most_bytes)} in {extent}"
+            f"{_compare_with_data(most_bytes, dataset_bytes, examples)}."
         )
     if masks is not None and not masks.is_demanded:
         answer.append(

@@ -14,9 +14,10 @@ Each field of a served model is in `PARTS` or in `HARMLESS`.
 from __future__ import annotations
 
 import dataclasses
+import json
 from collections.abc import Mapping
 
-from federation.api.owner_rules import approvals
+from federation.api.owner_rules import approvals, statements
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -51,6 +52,8 @@ PARTS = (
         "no secure aggregation or noise requested; your rules still apply",
         is_verbatim=True,
     ),
+    Part("project", "Project"),
+    Part("statement", "Varied", is_verbatim=True),
 )
 
 _RESOURCES = "The rule's limits bound it."
@@ -76,5 +79,18 @@ HARMLESS: Mapping[str, str] = {
 
 def list_shown_parts(terms: approvals.Terms) -> list[tuple[Part, str]]:
     """Return the parts that a review shows, each with its value. An empty value stands for `if_empty`."""
-    values = ((part, str(getattr(terms, part.term) or "")) for part in PARTS)
+    varied = _describe_varied(terms.statement) if terms.statement else ""  # the review has the rest in words
+    values = (
+        (part, varied if part.term == "statement" else str(getattr(terms, part.term) or "")) for part in PARTS
+    )
     return [(part, "" if value == "{}" else value) for part, value in values if value or part.if_empty]
+
+
+def _describe_varied(statement: statements.Statement) -> str:
+    """Return every choice in full, because a setting can select columns and rows."""
+    ranges = (
+        f"{json.dumps(bounds.name)} from {bounds.minimum or '-infinity'} to {bounds.maximum or 'infinity'}"
+        for bounds in statement.ranges
+    )
+    choices = (f"{json.dumps(choice.name)} in {json.dumps(choice.values)}" for choice in statement.choices)
+    return "; ".join([*ranges, *choices])

@@ -16,6 +16,9 @@ purpose or setting, that code needs the owner's approval under every rule.
 The hub says whether it asks for an evaluation, which needs no approval of its own. So an evaluation gets less
 than a training: one round, no message but `evaluate`, and under a `release` no arrays.
 
+A rule with `release.limitsFrom` is a protection too. Each training that it selects needs the approval of its
+project, which takes the place of any other rule's approval; see `projects`.
+
 Trust in a trainer is a permission: only a rule that allows the training gives it. While such a rule waits, no
 other rule starts the training, because copies of the app would then spend the budget.
 """
@@ -28,9 +31,11 @@ import datetime as dt
 from collections.abc import Sequence
 
 from edge_agent.policy import (
+    ceilings,
     checks,
     grants,
     kept_approvals,
+    projects,
     rules,
     selection,
     shortfalls,
@@ -40,7 +45,7 @@ from edge_agent.policy.decision import Allowed, Decision, Refused, Request, Use,
 from edge_agent.policy.findings import name_rule, quote_training
 from federation.api import policy as api
 from federation.api import training as training_api
-from federation.api.owner_rules import approvals
+from federation.api.owner_rules import approvals, statements
 from federation.api.statuses import reasons
 
 _Reason = reasons.ClusterReason
@@ -87,11 +92,62 @@ def _decide_without_halts(
         )
         return Refused(_Reason.POLICY_DENIED, "", message)
     ordered = _sort_rules(verdicts.mark_rejected_code(request, kept_approvals.waive(request, candidates)))
+    request = projects.add_project(request, ordered, now)
     # 1. A denial or a rejection overrides all other rules.
     if (veto := _find_veto(request, ordered, now)) is not None:
         return veto
-    # 2. One rule must allow the training. If some trust it as a trainer, only those count.
     permitting = [rule for rule in ordered if not rule.denies]
+    if (project_rule := projects.find_rule(request, permitting, now)) is not None:
+        return _decide_in_project(request, project_rule, ordered, now)
+    decided, binding, needs_approval = _decide_by_permitting(request, permitting, now)
+    # 4. Nobody is asked or kept waiting for a training that the gate would not carry to its end.
+    filtering = next((rule for rule in binding if rule.release is not None), None)
+    if isinstance(decided, Refused) or filtering is None:
+        return decided
+    return shortfalls.find(request, filtering, needs_approval=needs_approval) or decided
+
+
+def _decide_in_project(
+    request: Request, project_rule: rules.Rule, ordered: Sequence[rules.Rule], now: dt.datetime
+) -> Decision:
+    """Decide as if all rules had the one egress policy that follows from the statement."""
+    statement = request.statement or statements.Statement(app_digest=f"sha256:{0:064}")
+    limiting = [
+        dataclasses.replace(rule, release=ceilings.read(rule.release, statement))
+        for rule in sorted(ordered, key=lambda rule: rule is not project_rule)
+        if rule.release is not None and not rule.denies and selection.binds(request, rule, now)
+    ]
+    limits = [rule.release for rule in limiting if rule.release is not None]
+    release, is_service = ceilings.combine(statement, limits), request.use is Use.SERVICE
+    permitting = [
+        dataclasses.replace(
+            rule, release=rule.release and release, manual_approval=rule.manual_approval and is_service
+        )
+        for rule in ordered
+        if not rule.denies
+    ]
+    decided, _, _ = _decide_by_permitting(request, permitting, now)
+    if isinstance(decided, Refused) or is_service:
+        return decided
+    if obstacle := projects.check_statement(request, project_rule):
+        return obstacle
+    for rule in limiting:
+        if shortfall := shortfalls.find(request, rule, needs_approval=True):
+            return shortfall
+    if not isinstance(decided, Allowed):
+        return decided
+    decided = projects.add_approval(request, project_rule, ordered, decided, now)
+    if not isinstance(decided, Allowed) or not request.rounds:
+        return decided
+    most_replies = min(decided.approved_replies or 1, *(limit.replies_in(request.rounds) for limit in limits))
+    return dataclasses.replace(decided, approved_replies=most_replies)
+
+
+def _decide_by_permitting(
+    request: Request, permitting: Sequence[rules.Rule], now: dt.datetime
+) -> tuple[Decision, list[rules.Rule], bool]:
+    """Return the decision, the rules that select the training, and whether all ways need an approval."""
+    # 2. One rule must allow the training. If some trust it as a trainer, only those count.
     trusting = [rule for rule in permitting if _trusts(request, rule, now)]
     allowing, obstacles = [], []
     for rule in trusting or permitting:
@@ -99,18 +155,14 @@ def _decide_without_halts(
             allowing.append(rule)
         else:
             obstacles.append(obstacle)
-    if not allowing and isinstance(closest := _report_closest_rule(request, obstacles), Refused):
-        return closest
     # 3. Every rule that selects the training adds its protections.
     binding = [rule for rule in permitting if selection.binds(request, rule, now)]
-    decided = grants.build_grant(request, allowing, binding, now) if allowing else closest
-    # 4. Nobody is asked or kept waiting for a training that the gate would not carry to its end.
-    filtering = next((rule for rule in binding if rule.release is not None), None)
-    if isinstance(decided, Refused) or filtering is None:
-        return decided
-    candidates = allowing or [obstacle.rule for obstacle in obstacles if obstacle.finding.waits]
-    needs_approval = all(rule.manual_approval for rule in candidates)
-    return shortfalls.find(request, filtering, needs_approval=needs_approval) or decided
+    if allowing:
+        decided = grants.build_grant(request, allowing, binding, now)
+    else:
+        decided = _report_closest_rule(request, obstacles)
+    possible = allowing or [obstacle.rule for obstacle in obstacles if obstacle.finding.waits]
+    return decided, binding, all(rule.manual_approval for rule in possible)
 
 
 def _find_veto(request: Request, ordered: Sequence[rules.Rule], now: dt.datetime) -> Refused | None:
@@ -122,9 +174,8 @@ def _find_veto(request: Request, ordered: Sequence[rules.Rule], now: dt.datetime
             return Refused(_Reason.POLICY_DENIED, rule.name, selection.describe_denial(request, rule))
     for rule in ordered:
         if rejection := next(verdicts.find_verdicts(request, rule, approvals.Result.REJECTED), None):
-            message = (
-                f"The owner of {request.cluster} has rejected {quote_training(request)}: {rejection.reason}"
-            )
+            message = approvals.introduce_rejection(request.cluster)
+            message += f"{quote_training(request)}: {rejection.reason}"
             return Refused(_Reason.POLICY_DENIED, "", message, rejection)
     return None
 
@@ -167,7 +218,10 @@ def _sort_rules(candidates: Sequence[rules.Rule]) -> list[rules.Rule]:
 def decide_after_waiting(request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime) -> Decision:
     """Return the decision once the owner has approved the training, at the next time at which it may run."""
     names = frozenset({f"{request.namespace}/{request.training}"})
-    approved = [dataclasses.replace(rule, approved=names) for rule in _read_rules(request, policies)]
+    approved = [
+        dataclasses.replace(rule, approved=names, assumes_approval=True)
+        for rule in _read_rules(request, policies)
+    ]
     return _decide_at_next_opening(request, approved, now, len(policies))
 
 
@@ -175,7 +229,11 @@ def decide_without_approval(
     request: Request, policies: Sequence[api.EdgePolicy], now: dt.datetime
 ) -> Decision:
     """Like `decide_after_waiting`, by the rules that need no approval."""
-    automatic = [rule for rule in _read_rules(request, policies) if rule.denies or not rule.manual_approval]
+    automatic = [
+        rule
+        for rule in _read_rules(request, policies)
+        if rule.denies or rule.has_approved_limits or not rule.manual_approval
+    ]
     return _decide_at_next_opening(request, automatic, now, len(policies))
 
 

@@ -46,6 +46,9 @@ class Request:
     packages: what the app's lock brings; None if it brings nothing.
     kept_rules: policy and name of each rule whose approval this work keeps; see `kept_approvals`.
     statement: what the hub says that this app's replies need; see `shortfalls`.
+    project: set by `projects`. is_private: of the dataset.
+    ledger: names the edge's counts of replies; None where they are unknown, as in `hanse policy test`.
+    admission: the approval of a project that has admitted this run, and for how many replies.
     """
 
     hub: str
@@ -76,6 +79,15 @@ class Request:
     idle_seconds: int = 0
     kept_rules: tuple[tuple[str, str], ...] = ()
     statement: statements.Statement | None = None
+    project: str = ""
+    is_private: bool = False
+    ledger: str | None = None
+    admission: tuple[str, int] = ("", 0)
+
+    @property
+    def is_single_run(self) -> bool:
+        """Whether an approval covers only one run, because a second would weaken noise or masks."""
+        return self.is_private or self.privacy.get("secureAggregation") is not None
 
     @property
     def sorted_run_config(self) -> str:
@@ -94,6 +106,8 @@ class Request:
             "training": f"{self.namespace}/{self.training}",
             "image": "" if self.image == self.own_image else self.image,
             "predictor": self.predictor or None,  # so earlier approvals keep their ids
+            "project": self.project or None,
+            "statement": self.statement if self.project else None,
             "privacy": json.dumps(self.privacy, sort_keys=True),
         }
         values |= {name: approvals.bounded(text) for name, text in values.items() if isinstance(text, str)}
@@ -118,6 +132,9 @@ class Allowed:
     hub_wheels: the hashes of the wheels that need come from neither image nor mirror; None: all.
     approved_replies: how many messages the app may answer in the rounds that the owner has approved.
     approval: identifies the approval under which the gate counts replies, over all trainings that it covers.
+    allowance, approval_policy: the replies of all runs of a project, and the policy that stores its approval.
+    sharing: the model that the gate keeps for the owner.
+    remaining_replies: set by the agent; what that allowance had left when it admitted this run.
     maximum_replicas, tls_secret: of a model server; None for no limit, and for plain HTTP.
     allows_output: the rules and the training permit the app's output; `sends_output` has the result.
     idle_seconds: after which an idle client is stopped; 0 if it keeps running, perhaps for `idle_obstacle`.
@@ -146,6 +163,10 @@ class Allowed:
     hub_wheels: tuple[str, ...] | None = None
     approved_replies: int | None = None
     approval: str | None = None
+    allowance: int | None = None
+    approval_policy: str = ""
+    remaining_replies: int | None = None
+    sharing: statements.Sharing | None = None
     maximum_replicas: int | None = None
     tls_secret: str | None = None
     setup: Mapping[str, str] = dataclasses.field(default_factory=dict)

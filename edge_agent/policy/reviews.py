@@ -15,7 +15,7 @@ import dataclasses
 import datetime as dt
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 
-from edge_agent.policy import answers, combining, decision, private_data, rules, verdicts
+from edge_agent.policy import answers, combining, decision, private_data, projects, rules, verdicts
 from edge_agent.policy.privacy import budget
 from federation.api import dataset, gate_terms, sentences
 from federation.api import policy as api
@@ -87,6 +87,8 @@ def build_approval_request(
     protection, available: of a private dataset, and what is left of its budget.
     """
     warnings = []
+    all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
+    request = projects.add_project(request, all_rules, now)
     eventual, lacks_keys = decide_with_keys(request, policies, now)
     if isinstance(eventual, decision.Allowed):
         eventual = private_data.restrict(request, eventual, protection, available)
@@ -96,7 +98,8 @@ def build_approval_request(
     else:
         answer, leaves = [], ["Nothing for now, even with an approval."]
         warnings.append(f"An approval alone does not start it: {eventual.message}.")
-    all_rules = [candidate for policy in policies for candidate in rules.read(policy)]
+    if isinstance(eventual, decision.Allowed):
+        warnings += _describe_project(request, eventual)
     if (rejection := verdicts.find_rejection_of_code(request, all_rules)) is not None:
         warnings.insert(0, f"You have rejected this code in {rejection.terms.training}: {rejection.reason}")
     warnings += _describe_comparisons(request, all_rules)
@@ -109,6 +112,8 @@ def build_approval_request(
     earlier = [verdict.at for each in all_rules for verdict in each.verdicts if verdict.terms == terms]
     return approvals.ApprovalRequest(
         terms=terms,
+        runs=projects.count_runs(request) if request.project else None,
+        ledger=request.ledger if request.project else None,
         renews=max(earlier, default=None),
         whole_run_config=run_config if has_room and approvals.is_cut(terms.run_config) else None,
         rule=rule,
@@ -124,6 +129,44 @@ def build_approval_request(
         lacks_keys=lacks_keys or None,
         automatic_rule=automatic.rule if isinstance(automatic, decision.Allowed) else "",
     )
+
+
+def _describe_project(request: decision.Request, allowed: decision.Allowed) -> Iterator[str]:
+    """Yield what else an approval covers, and the most that all of it can send."""
+    if allowed.sharing is not None:
+        yield (
+            f"The hub shares the model of {allowed.sharing.model.training} with you. The gate keeps the "
+            f"newest model of this project, up to {sentences.size(allowed.sharing.model.maximum_bytes)}, "
+            f"until you delete it. Download it with `hanse models fetch {request.project}`."
+        )
+    if (
+        allowed.allowance is None
+        or allowed.release is None
+        or request.statement is None
+        or request.is_single_run
+    ):
+        return
+    runs = (
+        "evaluations of stored models"
+        if request.strategy == approvals.EVALUATION
+        else "runs, for any number of rounds and from any stored model, and evaluations"
+    )
+    yield (
+        f"An approval covers this app in all trainings named {request.project} or {request.project}-*, and "
+        f"ends their earlier approvals. Without asking you again, the hub can start {runs}."
+    )
+    total_bytes = release_words.bytes_in_allowance(allowed.release, allowed.allowance)
+    yield (
+        f"All of them share {allowed.allowance:,} replies, which is enough for "
+        f"{projects.count_runs(request)} runs like this one (`hanse approve --runs` grants fewer). At worst, "
+        f"these replies carry {total_bytes:,} bytes, with all metrics in each of them."
+    )
+    if request.statement.choices or request.statement.ranges:
+        yield (
+            "The hub can give the settings under Varied any of the values there, whereas this review "
+            "describes only the current ones. A setting can select columns and rows, and the difference "
+            "between two such runs can reveal individuals."
+        )
 
 
 def _describe_comparisons(request: decision.Request, candidates: Sequence[rules.Rule]) -> Iterator[str]:

@@ -148,6 +148,7 @@ class Rule:
     approved_with: the training whose approval covers `comparisons`.
     verdicts: the approvals and rejections in the rule's policy.
     has_rejected_code: `verdicts` sets it for a request whose code the owner has rejected.
+    assumes_approval: set to find out what would hold once the owner has approved.
     """
 
     policy: str
@@ -186,8 +187,13 @@ class Rule:
     approved_with: str | None = None
     verdicts: tuple[approvals.Verdict, ...] = dataclasses.field(default=(), repr=False)
     has_rejected_code: bool = False
+    assumes_approval: bool = False
     halts: bool = False
     allows_output: bool = False
+
+    @property
+    def has_approved_limits(self) -> bool:
+        return self.release is not None and self.release.limits_from is not None
 
     @property
     def needs_own_image(self) -> bool:

@@ -11,10 +11,11 @@ import dataclasses
 import decimal
 import functools
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 
 from federation.api import policy as api
 from federation.api import sentences
+from federation.api.owner_rules import settings
 from federation.api.text import globs
 
 _MOST_CHARACTERS = 200
@@ -32,10 +33,16 @@ class Demand:
 def list_demands(rule: api.RunConfigRule) -> Iterator[Demand]:
     for name, value in rule.fixed.items():
         yield Demand(name, _show(value), functools.partial(_equals, value))
-    for choice in rule.choices:
+    yield from list_bounds(rule.choices, rule.ranges)
+
+
+def list_bounds(
+    choices: Iterable[settings.SettingChoice], ranges: Iterable[settings.SettingRange]
+) -> Iterator[Demand]:
+    for choice in choices:
         texts = sentences.bounded(" or ".join(map(_show, choice.values)), _MOST_CHARACTERS)
         yield Demand(choice.name, texts, choice.values.__contains__)
-    for bounds in rule.ranges:
+    for bounds in ranges:
         sides = (("at least", bounds.minimum), ("at most", bounds.maximum))
         numbers = " and ".join(f"{side} {bound}" for side, bound in sides if bound is not None)
         yield Demand(bounds.name, f"numbers of {numbers}", functools.partial(_is_within, bounds))
@@ -70,7 +77,7 @@ def _equals(fixed: object, value: object) -> bool:
     return value == fixed and isinstance(value, bool) == isinstance(fixed, bool)
 
 
-def _is_within(limit: api.SettingRange, value: object) -> bool:
+def _is_within(limit: settings.SettingRange, value: object) -> bool:
     if isinstance(value, bool) or not isinstance(value, int | float):
         return False
     number = decimal.Decimal(str(value))

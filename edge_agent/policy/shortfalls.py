@@ -9,12 +9,12 @@ from __future__ import annotations
 
 import math
 
-from edge_agent.policy import findings, rules
+from edge_agent.policy import ceilings, findings, rules
 from edge_agent.policy.decision import Allowed, Decision, Request, Waiting
 from federation.api import sentences
+from federation.api.owner_rules import approvals
 from federation.api.owner_rules import release as api
 from federation.api.statuses import reasons
-from federation.api.text import globs
 
 _Reason = reasons.ClusterReason
 
@@ -22,10 +22,10 @@ _Reason = reasons.ClusterReason
 def find(request: Request, rule: rules.Rule, *, needs_approval: bool) -> Waiting | None:
     """Return a wait that lists every field of the release which is too narrow; None if all replies fit."""
     statement, release = request.statement, rule.release
-    if statement is None or release is None:
+    if statement is None or release is None or request.strategy == approvals.EVALUATION:
         return None
     changes = []
-    if frozen := [name for name in statement.arrays if not _allows_array(release, name)]:
+    if frozen := [name for name in statement.arrays if not ceilings.allows_array(release, name)]:
         changes.append(
             f"add {sentences.listed([findings.quote(name) for name in frozen], 5)} to release.arrays"
         )
@@ -48,16 +48,13 @@ def find(request: Request, rule: rules.Rule, *, needs_approval: bool) -> Waiting
     return Waiting(_Reason.RELEASE_TOO_NARROW, rule.name, None, message)
 
 
-def _allows_array(release: api.Release, name: str) -> bool:
-    return any(globs.matches(pattern, name) for pattern in release.arrays)
-
-
 def check_allowance(request: Request, allowed: Allowed, used_replies: int) -> Decision:
     """Ask the owner again if too little is left of an approval for a training that has not begun.
 
     used_replies: what earlier trainings have sent under that approval.
     """
-    if (statement := request.statement) is None or allowed.release is None:
+    statement = request.statement
+    if statement is None or allowed.release is None or request.strategy == approvals.EVALUATION:
         return allowed
     remaining = max((allowed.approved_replies or allowed.release.maximum_replies) - used_replies, 0)
     if (needed := statement.count_replies(request.rounds)) <= remaining:

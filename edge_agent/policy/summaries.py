@@ -78,6 +78,8 @@ def _read_requirements(rule: rules.Rule, *, is_detailed: bool) -> cluster.Requir
 
 def describe_release(release: release_api.Release | None) -> str:
     """Return what completes "a training may send"."""
+    if release is not None and release.limits_from is not None:
+        return "what the owner has approved for the project"
     if release is None:
         return "anything"
     arrays = "no arrays"

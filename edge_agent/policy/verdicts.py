@@ -28,6 +28,8 @@ _UNKNOWN_TO_SERVICES = {
     "privacy",
     "purpose",
     "creator",
+    "project",
+    "statement",
 }
 
 

@@ -16,8 +16,9 @@ from federation.api import gate_terms, meta
 from federation.api.fields.queues import Queue
 from federation.api.gate_terms import AGGREGATORS, KNOWN_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule
-from federation.api.owner_rules import approvals, dataset_privacy
+from federation.api.owner_rules import approvals
 from federation.api.owner_rules.release import Release
+from federation.api.owner_rules.settings import SettingChoice, SettingRange
 
 _DAY = "(Mon|Tue|Wed|Thu|Fri|Sat|Sun)"
 _DAYS = f"{_DAY}(-{_DAY})?"
@@ -122,30 +123,6 @@ class PackagesRule(ApiModel):
             _ANY,
         ),
     ] = None
-
-
-_SettingName = Annotated[str, Field(min_length=1, max_length=253)]
-
-
-class SettingChoice(ApiModel):
-    """The texts that a setting may have."""
-
-    name: Annotated[_SettingName, Doc("is the setting's key in the run config.", _ANY)]
-    values: Annotated[
-        tuple[Annotated[str, Field(max_length=4096)], ...],
-        Field(min_length=1, max_length=64),
-        meta.a_set("are the allowed strings.", _ANY),
-    ]
-
-
-class SettingRange(ApiModel):
-    """The numbers that a setting may have."""
-
-    CEL = (meta.any_of("minimum", "maximum"),)
-
-    name: Annotated[_SettingName, Doc("is the setting's key in the run config.", _ANY)]
-    minimum: Annotated[dataset_privacy.Bound | None, Doc("is the smallest allowed number.", _ANY)] = None
-    maximum: Annotated[dataset_privacy.Bound | None, Doc("is the largest allowed number.", _ANY)] = None
 
 
 class RunConfigRule(ApiModel):
@@ -654,6 +631,10 @@ class EdgePolicyStatus(ApiModel):
     requests: Annotated[
         Annotated[tuple[approvals.ApprovalRequest, ...], Field(max_length=approvals.MOST_REQUESTS)] | None,
         meta.atomic("describe what those trainings are requesting.", Change.BY_AGENT),
+    ] = None
+    allowances: Annotated[
+        Annotated[tuple[approvals.Allowance, ...], Field(max_length=approvals.MOST_ALLOWANCES)] | None,
+        meta.atomic("show what remains of each project's latest approval.", Change.BY_AGENT),
     ] = None
     audit: Annotated[
         AuditStatus | None,

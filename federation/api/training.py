@@ -17,6 +17,7 @@ from federation.api import meta
 from federation.api.fields import model_urls
 from federation.api.gate_terms import LONGEST_ROUND_SECONDS, MAXIMUM_MEMBERS, MINIMUM_MEMBERS
 from federation.api.meta import ApiModel, Change, Doc, Rule, StatusModel
+from federation.api.owner_rules import approvals
 from federation.api.owner_rules.statements import Statement
 from federation.api.statuses import older_statuses
 from federation.api.statuses.reasons import ClusterState, TrainingPhase
@@ -27,7 +28,7 @@ MAXIMUM_CLUSTERS = 1000  # limits status.clusters, so that an object stays far b
 SHOWN_TRANSFERS = 100  # the most entries of status.clusters with a transfer
 KEPT_METRICS = 10  # the most entries of status.metrics; the model card has all of them
 DEFAULT_MAXIMUM_RESTARTS = 3  # applies to a client, and to the aggregator within one round
-EVALUATION = "Evaluation"  # the strategy that trains nothing
+EVALUATION = approvals.EVALUATION
 GIB = 2**30
 MAXIMUM_IDLE_SECONDS = 86_400
 MAXIMUM_PROCESSES = 64
@@ -652,8 +653,8 @@ class FirstModel(ApiModel):
     training: Annotated[
         meta.ObjectName | None,
         Doc(
-            "is the name of an earlier training in the same namespace. In a simulation, it refers to an "
-            "earlier run in hanse-runs/.",
+            "is the name of an earlier training in the same namespace, or this one's for its last model. In "
+            "a simulation, it refers to an earlier run in hanse-runs/.",
             Change.NEVER,
         ),
     ] = None
@@ -1102,8 +1103,8 @@ class FederatedTrainingSpec(ApiModel):
         Statement | None,
         Doc(
             "describes what the replies need from an egress policy. `hanse handout` writes it. An edge whose "
-            "rule would stop a reply or leave an array unchanged waits before it asks its owner. A statement "
-            "never lets more leave than the rule does.",
+            "rule would stop a reply or leave an array unchanged waits before it asks its owner. Under a "
+            "rule with release.limitsFrom, the owner approves the statement, and the gate enforces it.",
             Change.ANY_TIME,
         ),
     ] = None
@@ -1376,6 +1377,13 @@ class ClusterStatus(StatusModel):
         Doc(
             f"describes the cluster's current download or upload. It is set only for the {SHOWN_TRANSFERS} "
             "slowest clusters.",
+            Change.BY_HUB,
+        ),
+    ] = None
+    remaining_replies: Annotated[
+        meta.BigCount | None,
+        Doc(
+            "is what the owner's approval of the project had left for other runs when it admitted this one.",
             Change.BY_HUB,
         ),
     ] = None

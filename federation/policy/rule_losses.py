@@ -51,7 +51,7 @@ class Needs:
 
 
 def read_needs(assignment: assignments.Assignment) -> Needs:
-    statement = assignment.current_statement
+    statement = assignment.current_statement if assignment.trains else None
     is_outdated = statement is None and bool(assignment.statement) and assignment.trains
     return Needs(assignment.kept_metric, assignment.round_seconds, assignment.rounds, statement, is_outdated)
 

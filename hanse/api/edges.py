@@ -139,11 +139,19 @@ class Edge:
                 approvals.save_app(open_reviews, calls.path(save))
             return Table(review.document() for review in open_reviews)
 
-    def approve(self, training: str, *, request: str = "", valid_for: float | str | None = None) -> None:
+    def approve(
+        self,
+        training: str,
+        *,
+        request: str = "",
+        valid_for: float | str | None = None,
+        runs: int | None = None,
+    ) -> None:
         """Approve the app and run config with which a training (NAMESPACE/NAME) waits now.
 
         request: an id from `review`; if the training has changed since, nothing is approved.
         valid_for: in seconds or as a text such as "30d" (default: the approval does not expire).
+        runs: for how many runs the approval of a project suffices (default: ten).
         """
         with calls.session(self._cluster) as session:
             open_reviews = self._reviews(session, training, request)
@@ -153,6 +161,7 @@ class Edge:
                 approvals.approve,
                 open_reviews,
                 valid_seconds=calls.seconds(valid_for),
+                runs=runs,
             )
 
     def reject(self, training: str, reason: str, *, request: str = "") -> None:

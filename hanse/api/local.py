@@ -28,7 +28,16 @@ from hanse.results import (
     run_notes,
     selection,
 )
-from hanse.simulation import examples, local_run, resuming, summary, sweep_files, sweeps, tracking
+from hanse.simulation import (
+    examples,
+    local_run,
+    resuming,
+    summary,
+    sweep_files,
+    sweep_results,
+    sweeps,
+    tracking,
+)
 from hanse.simulation.local import checkpoints, repartition, scenario
 
 
@@ -218,10 +227,13 @@ def sweep(
             calls.seconds(timeout),
         )
         experiment.run(parallel, view.Lines(progress.console(quiet=quiet)), resume=resume)
-        if experiment.is_interrupted:
-            raise sweeps.interruption(experiment)
-        ranking, ended = experiment.ranking, experiment.sorted_runs
-        problems = [f"{label}: {suggestions.sentence(text)}" for label, text in sweeps.problems(experiment)]
+        results = experiment.results
+        if results.interruption:
+            raise results.interruption
+        ranking, ended = results.ranking, results.sorted_runs
+        problems = [
+            f"{label}: {suggestions.sentence(text)}" for label, text in sweep_results.problems(results)
+        ]
         if ended[0].state == TrainingPhase.COMPLETED:
             for problem in problems:
                 session.note(problem)

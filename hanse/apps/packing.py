@@ -108,15 +108,24 @@ def pack(session: Session, directory: Path) -> bundle.Bundle:
 
 
 def submission_of(
-    session: Session, place: Path, settings: Sequence[str], namespace: str, signatures: Sequence[Path]
+    session: Session,
+    place: Path,
+    settings: Sequence[str],
+    namespace: str,
+    signatures: Sequence[Path],
+    name: str = "",
 ) -> Submission:
-    """Check and pack a manifest, and collect the problems of all its trainings. Raises: ManifestError."""
+    """Check and pack a manifest, and collect the problems of all its trainings. Raises: ManifestError.
+
+    name: replaces that of its only training.
+    """
     submission = Submission()
     for resource in read_manifest(place, settings):
         document = resource.manifest(defaults=False)
         if namespace:
             document["metadata"]["namespace"] = namespace
         if document["kind"] == KIND:
+            document["metadata"]["name"] = name or document["metadata"]["name"]
             _add_training(session, submission, document, _file(place).parent, signatures)
         else:
             submission.objects.append(document)

@@ -27,7 +27,7 @@ from federation.system import durable
 from hanse.common.display import failure_report
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
-from hanse.edge import access
+from hanse.edge import access, rehearsed_decisions
 from hanse.edge.audit import audit_sources
 from hanse.edge.reviews import app_reviews
 from hanse.installation import edge_manifests
@@ -69,6 +69,7 @@ class Simulated:
                     policy["metadata"]["annotations"] = {
                         key: text for key, text in annotations.items() if text
                     }
+            self._decisions().save(policies, self._report().apps_directory)
 
     async def add_policy(self, policy: client.Object) -> None:
         with self._changed_policies() as policies:
@@ -92,10 +93,11 @@ class Simulated:
             return ""
 
     async def app(self, digest: str) -> app_reviews.App | None:
-        """The agent's copy is removed with the run, and exists only if the app has needed an approval."""
+        """The agent's copy is removed with the run, and is kept only if the owner has decided about it."""
         for path in (
             owner_report.app_file(self._report().apps_directory, digest),
             self.run / outcomes.APP_FILE,
+            self._decisions().locate_app(digest),
         ):
             with contextlib.suppress(FileNotFoundError):
                 if app := app_reviews.of_archive(path.read_bytes(), digest):
@@ -119,6 +121,10 @@ class Simulated:
         members = Training(earlier_runs.training_of(self.run)).clusters
         asked = [member.name for member in members if member.round or member.state != ClusterState.EXCLUDED]
         return self.name in asked or not members
+
+    def _decisions(self) -> rehearsed_decisions.Decisions:
+        training = Training(earlier_runs.training_of(self.run)).full_name
+        return rehearsed_decisions.Decisions.of(self.run, training, self.name)
 
     def _report(self) -> owner_report.Report:
         choices = edge_reports.names(self.run)

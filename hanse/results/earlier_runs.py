@@ -18,6 +18,8 @@ from coordinator.models import run_outcome
 from federation.models import round_history, stored_models
 from hanse.results import live_status, older_runs, outcomes, run_notes
 
+DECISIONS = ".decisions"
+"""Beside the runs: what `hanse simulate --as-owner` keeps."""
 RUNS = Path("hanse-runs")
 """The directory with the results of all runs that have no `--keep`."""
 
@@ -48,7 +50,7 @@ class Listing:
 def below(parent: Path) -> Listing:
     """Return the directories in `parent`, which need not exist."""
     try:
-        paths = sorted(path for path in parent.iterdir() if os.path.isdir(path))  # noqa: PTH112  # never raises
+        paths = sorted(path for path in parent.iterdir() if path.name != DECISIONS and os.path.isdir(path))  # noqa: PTH112  # never raises
     except OSError:
         reason = why_unreadable(parent)
         return Listing(skipped=[reason] if reason else [])

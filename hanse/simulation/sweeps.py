@@ -14,11 +14,10 @@ import functools
 import hashlib
 import json
 import secrets
-import shlex
 import shutil
 import tempfile
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -26,17 +25,15 @@ from coordinator.models import training_status
 from coordinator.models.run_outcome import Outcome
 from coordinator.models.runs import Notes, Record
 from coordinator.models.training_view import Training
-from federation.api.statuses import ending_words
-from federation.api.statuses.reasons import TrainingPhase
 from federation.apps import bundle
 from federation.apps.errors import AppError
 from federation.system import operating_system, scratch
-from hanse.common.display import failure_report, view
+from hanse.common.display import view
 from hanse.common.session import suggestions
 from hanse.common.session.errors import Error, Interrupted, Refused
 from hanse.common.session.session import Session
-from hanse.results import rankings, records, resume_advice, run_notes, selection, setting_paths
-from hanse.simulation import app_environments, local_run, sweep_settings, tracking
+from hanse.results import rankings, records, run_notes, setting_paths
+from hanse.simulation import app_environments, local_run, sweep_results, sweep_settings, tracking
 from hanse.simulation.local import checkpoints, engine, fingerprints, pools, preflight, repartition, scenario
 
 
@@ -103,23 +100,17 @@ class Sweep:
         return settings
 
     @functools.cached_property
-    def ranking(self) -> rankings.Ranking:
-        """The ranking of the runs that have ended. Read it only after `run`."""
-        return rankings.rank([trial.record for trial in self.trials if trial.record])
-
-    @property
-    def sorted_runs(self) -> list[Record]:
-        """The runs that have ended: the ranked ones first, and in each partition the best."""
+    def results(self) -> sweep_results.Results:
+        """Read it only after `run`."""
         ended = [trial.record for trial in self.trials if trial.record]
-        ranked = self.ranking.sort_runs(selection.select(ended, sort=self.ranking.metric))
-        return sorted(
-            ranked, key=lambda record: (record.state != TrainingPhase.COMPLETED, not record.can_be_best)
+        listing = suggestions.command("runs", "list", "--tag", self.tag)
+        interruption = Interrupted(
+            f"interrupted after {sum(record.has_run_all_rounds for record in ended)} of {len(self.trials)} "
+            f"runs; to continue, repeat the command with --resume; list them with: {listing}"
         )
-
-    @property
-    def best(self) -> Record | None:
-        """The best run. If a seed varies, it is the first run of the settings with the best mean."""
-        return self.ranking.best.counted_runs[0] if self.ranking.best else None
+        return sweep_results.Results(
+            self.tag, self.settings, ended, interruption if self.is_interrupted else None
+        )
 
     def run(self, parallel: int | None, display: view.View, *, resume: bool = False) -> None:
         """Run until all trials have ended or the user interrupts. Raises: Refused, SimulationError."""
@@ -242,7 +233,9 @@ class Sweep:
         display.note(f"{ended} of {len(self.trials)}: {trial.label}: {result}{warning}")
 
     def _track(self, url: str) -> None:
-        directories = [record.directory for record in self.sorted_runs if record.directory and record.rounds]
+        directories = [
+            record.directory for record in self.results.sorted_runs if record.directory and record.rounds
+        ]
         for directory in directories:
             result = tracking.finish(self._session, directory, url, more_follow=directory != directories[-1])
             self._session.note(tracking.sentence(result))
@@ -327,40 +320,3 @@ def count_parallel_runs(edges: int, cores: int, *, is_pooled: bool) -> int:
         # With a run for each core, no core waits for a round's straggler. Larger runs need too much memory.
         return min(cores, sweep_settings.MAX_PARALLEL)
     return min(max(cores // edges, 2 if edges <= 4 * cores else 1), cores, sweep_settings.MAX_PARALLEL)
-
-
-def interruption(sweep: Sweep) -> Interrupted:
-    completed = sum(record.has_run_all_rounds for record in sweep.sorted_runs)
-    listing = suggestions.command("runs", "list", "--tag", sweep.tag)
-    return Interrupted(
-        f"interrupted after {completed} of {len(sweep.trials)} runs; to continue, repeat the command with "
-        f"--resume; list them with: {listing}"
-    )
-
-
-def problems(sweep: Sweep) -> Iterator[tuple[str, str]]:
-    """Yield a label and a text for each cause once, and for each run that can continue."""
-    ended = sweep.sorted_runs
-    causes = {
-        record.message: record
-        for record in ended
-        if not record.has_run_all_rounds and record.state != "Interrupted"
-    }
-    for message, record in causes.items():
-        yield (
-            "failed",
-            f"{record.notes.name}: {failure_report.headline_of(record.training.status) or message}",
-        )
-        yield "logs", suggestions.command("logs", shlex.quote(record.run), "--tail", "20")
-    for record in ended:
-        if record.shown_state != record.state and record.divergence:
-            yield "diverged", f"{record.notes.name}: {ending_words.describe_divergence(record.divergence)}"
-    for sentence in sweep.ranking.describe_left_out():
-        yield "not ranked", sentence
-    for sentence in sweep.ranking.describe_caveats():
-        yield "note", sentence
-    for record in ended:
-        if record.directory is None or checkpoints.of_run(record.directory) is None:
-            continue
-        if command := resume_advice.suggest_command(record.directory, record.run):
-            yield "continue", command

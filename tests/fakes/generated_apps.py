@@ -22,6 +22,7 @@ serverapp = "parts:server"
 clientapp = "parts:client"
 [tool.flwr.app.config]
 num-server-rounds = {rounds}
+lr = 0.5
 """
 
 _COMMON = """

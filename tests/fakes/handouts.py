@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import datetime as dt
+import json
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 import yaml
 
 import hanse
+from federation.api.owner_rules import approvals
 from hanse.edge.datasets import proposals
+from tests.fakes import terminal
 
 
 def accept(project: Path, examples: Mapping[str, int] | None = None) -> Path:
@@ -31,7 +35,14 @@ def accept(project: Path, examples: Mapping[str, int] | None = None) -> Path:
             if fields is not None:
                 fields.update(times)
         (handout / "edges" / file.stem).mkdir(parents=True)
-        (handout / "edges" / file.stem / "site.yaml").write_text(yaml.safe_dump_all([data, policy]))
+        site = handout / "edges" / file.stem / "site.yaml"
+        site.write_text(yaml.safe_dump_all([data, policy]))
+        if "limitsFrom" in rule.get("release", {}):  # no setting replaces that approval
+            tested = terminal.hanse("policy", "test", "-f", handout, "--policy", site, "-o", "json")
+            terms = json.loads(tested.stdout)["terms"]
+            verdict = approvals.Verdict(result="Approved", terms=terms, at=dt.datetime.now(dt.UTC), runs=1)
+            policy["metadata"]["annotations"] = {approvals.ANNOTATION: approvals.annotation_of([verdict])}
+            site.write_text(yaml.safe_dump_all([data, policy]))
     return handout
 
 

@@ -15,6 +15,7 @@ TESTS_OF_0_14 = {
     "Simulate the project again": "test_a_simulation_prints_the_line_that_the_handout_needs",
     "`--daily-limit`": "test_a_refused_app_keeps_its_model_under_a_daily_limit",
     "remove that field": "test_peers_of_the_last_release_accept_a_handout_without_its_new_fields",
+    "`--fixed-limits`": "test_peers_of_the_last_release_accept_a_handout_without_its_new_fields",
     "`ReplyStopped`": "test_the_remedy_leads_to_the_cause",
     "`dependencies`": "test_mcp_constrains_no_app",
     "`knownMembers`": "test_a_new_edge_refuses_a_rule_without_known_members",

@@ -592,6 +592,16 @@ spec:
                       description: release is the egress policy, which specifies what may leave the edge. If unset,
                         everything that the app sends leaves. Can be updated at any time.
                       properties:
+                        limitsFrom:
+                          description: 'limitsFrom makes the gate enforce the spec.statement that the owner has
+                            approved. Each training that the rule selects then waits for such an approval, which
+                            covers many runs of its project. The other fields are ceilings, and those about arrays,
+                            replies, metrics and the deadline have no defaults. Possible values: Approval. Can be
+                            updated at any time.'
+                          enum:
+                          - Approval
+                          type: string
+                          nullable: true
                         arrays:
                           description: arrays are the arrays that may leave in replies to train messages, by name,
                             where * matches any string. They keep the shape and type that the hub sent. The hub
@@ -970,6 +980,199 @@ spec:
                             Populated by the edge agent.
                           maxLength: 400
                           type: string
+                        project:
+                          description: project is NAMESPACE/NAME if the approval covers many runs of the trainings
+                            NAME and NAME-*. Populated by the edge agent.
+                          maxLength: 400
+                          type: string
+                        statement:
+                          description: statement is what each of these runs may send, and may vary. Populated by
+                            the edge agent.
+                          properties:
+                            appDigest:
+                              description: appDigest is the digest of the app that it describes. For any other app,
+                                edges only warn. Required. Limited to 71 characters. Can be updated at any time.
+                              maxLength: 71
+                              pattern: ^sha256:[0-9a-f]{64}$
+                              type: string
+                            arrays:
+                              description: arrays are the names of the arrays in replies to train messages, or *
+                                for all of them. Limited to 256 items. Can be updated at any time.
+                              items:
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              maxItems: 256
+                              type: array
+                              x-kubernetes-list-type: set
+                            arrayBytes:
+                              description: arrayBytes is the size of these arrays' values in the largest reply.
+                                Defaults to 0. Must be between 0 and 9007199254740992. Can be updated at any time.
+                              maximum: 9007199254740992
+                              minimum: 0
+                              type: integer
+                              format: int64
+                            repliesPerRound:
+                              description: repliesPerRound is the most replies that an edge sends in a round. Defaults
+                                to 0. Must be between 0 and 10000000. Can be updated at any time.
+                              maximum: 10000000
+                              minimum: 0
+                              type: integer
+                              format: int32
+                            otherReplies:
+                              description: otherReplies is the number of further replies, which does not depend
+                                on the rounds. Defaults to 0. Must be between 0 and 10000000. Can be updated at
+                                any time.
+                              maximum: 10000000
+                              minimum: 0
+                              type: integer
+                              format: int32
+                            metricNames:
+                              description: metricNames are the metrics in the replies. Limited to 4000 items. Can
+                                be updated at any time.
+                              items:
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              maxItems: 4000
+                              type: array
+                              x-kubernetes-list-type: set
+                            lastRoundMetrics:
+                              description: lastRoundMetrics are those of metricNames that are needed only in the
+                                last round. Limited to 4000 items. Can be updated at any time.
+                              items:
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              maxItems: 4000
+                              type: array
+                              x-kubernetes-list-type: set
+                            integerMetrics:
+                              description: integerMetrics are those of metricNames that the ServerApp expects as
+                                integers. Limited to 4000 items. Can be updated at any time.
+                              items:
+                                maxLength: 253
+                                minLength: 1
+                                type: string
+                              maxItems: 4000
+                              type: array
+                              x-kubernetes-list-type: set
+                            metricRecord:
+                              description: metricRecord is the name of the MetricRecord in the replies. Defaults
+                                to "metrics". Limited to 253 characters. Can be updated at any time.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            metricDecimals:
+                              description: metricDecimals is the number of decimal places of metrics. Defaults to
+                                4. Must be between 0 and 15. Can be updated at any time.
+                              maximum: 15
+                              minimum: 0
+                              type: integer
+                              format: int32
+                            replyDeadlineSeconds:
+                              description: replyDeadlineSeconds is the time that the app may need for one message.
+                                Defaults to 3600. Must be between 1 and 86400. Can be updated at any time.
+                              maximum: 86400
+                              minimum: 1
+                              type: integer
+                              format: int32
+                            choices:
+                              description: choices are settings that runs under one approval may set to any of these
+                                strings. Limited to 16 items. Can be updated at any time.
+                              items:
+                                properties:
+                                  name:
+                                    description: name is the setting's key in the run config. Required. Limited
+                                      to 253 characters. Can be updated at any time.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                  values:
+                                    description: values are the allowed strings. Required. Limited to 64 items.
+                                      Can be updated at any time.
+                                    items:
+                                      maxLength: 4096
+                                      type: string
+                                    maxItems: 64
+                                    minItems: 1
+                                    type: array
+                                    x-kubernetes-list-type: set
+                                required:
+                                - name
+                                - values
+                                type: object
+                              maxItems: 16
+                              type: array
+                              x-kubernetes-list-map-keys:
+                              - name
+                              x-kubernetes-list-type: map
+                            ranges:
+                              description: ranges are settings that runs under one approval may set to any number
+                                in a range. Limited to 16 items. Can be updated at any time.
+                              items:
+                                properties:
+                                  name:
+                                    description: name is the setting's key in the run config. Required. Limited
+                                      to 253 characters. Can be updated at any time.
+                                    maxLength: 253
+                                    minLength: 1
+                                    type: string
+                                  minimum:
+                                    description: minimum is the smallest allowed number. Limited to 38 characters.
+                                      Can be updated at any time.
+                                    maxLength: 38
+                                    pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                                    type: string
+                                  maximum:
+                                    description: maximum is the largest allowed number. Limited to 38 characters.
+                                      Can be updated at any time.
+                                    maxLength: 38
+                                    pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                                    type: string
+                                required:
+                                - name
+                                type: object
+                                x-kubernetes-validations:
+                                - message: is empty; give minimum or maximum, or leave it out to restrict nothing
+                                  rule: has(self.minimum) || has(self.maximum)
+                              maxItems: 16
+                              type: array
+                              x-kubernetes-list-map-keys:
+                              - name
+                              x-kubernetes-list-type: map
+                            sharedModel:
+                              description: sharedModel is set by `hanse models evaluate --share`. Can be updated
+                                at any time.
+                              properties:
+                                training:
+                                  description: training is the training that has made the model. Required. Limited
+                                    to 253 characters. Can be updated at any time.
+                                  maxLength: 253
+                                  minLength: 1
+                                  pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                  type: string
+                                round:
+                                  description: round is the round of the model. Defaults to 0. Must be between 0
+                                    and 2147483647. Can be updated at any time.
+                                  maximum: 2147483647
+                                  minimum: 0
+                                  type: integer
+                                  format: int32
+                                maximumBytes:
+                                  description: maximumBytes is the most that an edge stores. Required. Must be between
+                                    1 and 9007199254740992. Can be updated at any time.
+                                  maximum: 9007199254740992
+                                  minimum: 1
+                                  type: integer
+                                  format: int64
+                              required:
+                              - training
+                              - maximumBytes
+                              type: object
+                          required:
+                          - appDigest
+                          type: object
                       required:
                       - training
                       - dataset
@@ -1108,6 +1311,18 @@ spec:
                         by the edge agent.
                       maxLength: 400
                       type: string
+                    runs:
+                      description: runs is the number of runs that a project's approval allows, unless the owner
+                        grants fewer. Populated by the edge agent.
+                      maximum: 2147483647
+                      minimum: 0
+                      type: integer
+                      format: int32
+                    ledger:
+                      description: ledger identifies the edge's counts of replies. A project's approval ends if
+                        they are lost. Populated by the edge agent.
+                      maxLength: 400
+                      type: string
                     renews:
                       description: renews is the time of an approval of the same terms that no longer suffices,
                         if there is one. Populated by the edge agent.
@@ -1123,6 +1338,37 @@ spec:
                   - rule
                   type: object
                 maxItems: 30
+                type: array
+                x-kubernetes-list-type: atomic
+              allowances:
+                description: allowances show what remains of each project's latest approval. Populated by the edge
+                  agent.
+                items:
+                  properties:
+                    project:
+                      description: project is the project, as NAMESPACE/NAME. Populated by the edge agent.
+                      maxLength: 400
+                      type: string
+                    replies:
+                      description: replies is the number of replies that the approval allows. Populated by the edge
+                        agent.
+                      maximum: 4611686018427387904
+                      minimum: 0
+                      type: integer
+                      format: int64
+                    remainingReplies:
+                      description: remainingReplies is what is left of them, less what begun runs may still send.
+                        Populated by the edge agent.
+                      maximum: 4611686018427387904
+                      minimum: 0
+                      type: integer
+                      format: int64
+                  required:
+                  - project
+                  - replies
+                  - remainingReplies
+                  type: object
+                maxItems: 100
                 type: array
                 x-kubernetes-list-type: atomic
               audit:

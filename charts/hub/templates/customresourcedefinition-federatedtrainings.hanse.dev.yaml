@@ -265,7 +265,8 @@ spec:
               statement:
                 description: statement describes what the replies need from an egress policy. `hanse handout` writes
                   it. An edge whose rule would stop a reply or leave an array unchanged waits before it asks its
-                  owner. A statement never lets more leave than the rule does. Can be updated at any time.
+                  owner. Under a rule with release.limitsFrom, the owner approves the statement, and the gate enforces
+                  it. Can be updated at any time.
                 properties:
                   appDigest:
                     description: appDigest is the digest of the app that it describes. For any other app, edges
@@ -344,6 +345,115 @@ spec:
                     maxLength: 253
                     minLength: 1
                     type: string
+                  metricDecimals:
+                    description: metricDecimals is the number of decimal places of metrics. Defaults to 4. Must
+                      be between 0 and 15. Can be updated at any time.
+                    default: 4
+                    maximum: 15
+                    minimum: 0
+                    type: integer
+                    format: int32
+                  replyDeadlineSeconds:
+                    description: replyDeadlineSeconds is the time that the app may need for one message. Defaults
+                      to 3600. Must be between 1 and 86400. Can be updated at any time.
+                    default: 3600
+                    maximum: 86400
+                    minimum: 1
+                    type: integer
+                    format: int32
+                  choices:
+                    description: choices are settings that runs under one approval may set to any of these strings.
+                      Limited to 16 items. Can be updated at any time.
+                    items:
+                      properties:
+                        name:
+                          description: name is the setting's key in the run config. Required. Limited to 253 characters.
+                            Can be updated at any time.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        values:
+                          description: values are the allowed strings. Required. Limited to 64 items. Can be updated
+                            at any time.
+                          items:
+                            maxLength: 4096
+                            type: string
+                          maxItems: 64
+                          minItems: 1
+                          type: array
+                          x-kubernetes-list-type: set
+                      required:
+                      - name
+                      - values
+                      type: object
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  ranges:
+                    description: ranges are settings that runs under one approval may set to any number in a range.
+                      Limited to 16 items. Can be updated at any time.
+                    items:
+                      properties:
+                        name:
+                          description: name is the setting's key in the run config. Required. Limited to 253 characters.
+                            Can be updated at any time.
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        minimum:
+                          description: minimum is the smallest allowed number. Limited to 38 characters. Can be
+                            updated at any time.
+                          maxLength: 38
+                          pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                          type: string
+                        maximum:
+                          description: maximum is the largest allowed number. Limited to 38 characters. Can be updated
+                            at any time.
+                          maxLength: 38
+                          pattern: ^-?[0-9]{1,18}(\.[0-9]{1,18})?$
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-validations:
+                      - message: is empty; give minimum or maximum, or leave it out to restrict nothing
+                        rule: has(self.minimum) || has(self.maximum)
+                    maxItems: 16
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - name
+                    x-kubernetes-list-type: map
+                  sharedModel:
+                    description: sharedModel is set by `hanse models evaluate --share`. Can be updated at any time.
+                    properties:
+                      training:
+                        description: training is the training that has made the model. Required. Limited to 253
+                          characters. Can be updated at any time.
+                        maxLength: 253
+                        minLength: 1
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      round:
+                        description: round is the round of the model. Defaults to 0. Must be between 0 and 2147483647.
+                          Can be updated at any time.
+                        default: 0
+                        maximum: 2147483647
+                        minimum: 0
+                        type: integer
+                        format: int32
+                      maximumBytes:
+                        description: maximumBytes is the most that an edge stores. Required. Must be between 1 and
+                          9007199254740992. Can be updated at any time.
+                        maximum: 9007199254740992
+                        minimum: 1
+                        type: integer
+                        format: int64
+                    required:
+                    - training
+                    - maximumBytes
+                    type: object
                 required:
                 - appDigest
                 type: object
@@ -926,9 +1036,10 @@ spec:
                       initial model. Cannot be updated, unless the training has ended and retrainPolicy is OnChange.
                     properties:
                       training:
-                        description: training is the name of an earlier training in the same namespace. In a simulation,
-                          it refers to an earlier run in hanse-runs/. Limited to 253 characters. Cannot be updated,
-                          unless the training has ended and retrainPolicy is OnChange.
+                        description: training is the name of an earlier training in the same namespace, or this
+                          one's for its last model. In a simulation, it refers to an earlier run in hanse-runs/.
+                          Limited to 253 characters. Cannot be updated, unless the training has ended and retrainPolicy
+                          is OnChange.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
@@ -1642,6 +1753,13 @@ spec:
                       - doneBytes
                       - totalBytes
                       type: object
+                    remainingReplies:
+                      description: remainingReplies is what the owner's approval of the project had left for other
+                        runs when it admitted this one. Populated by the hub.
+                      maximum: 4611686018427387904
+                      minimum: 0
+                      type: integer
+                      format: int64
                     override:
                       description: override is the zero-based index of the cluster's entry in spec.client.overrides,
                         if one matches. Populated by the hub.

@@ -116,7 +116,9 @@ def with_first_model(
         return dataclasses.replace(training, first_model=first_model)
     assert first.training is not None
     model = Training(earlier or {}).model
-    if earlier is not None and model and first.training != training.name:
+    if first.training == training.name:  # its status has a model of this run later
+        model = training.status.earlier_model
+    if earlier is not None and model:
         output = training_api.read_spec(earlier["spec"])[0].model
         first_model = snapshot.FirstModel(model.uri, model.sha256, output, first.training)
         return dataclasses.replace(training, first_model=first_model)
@@ -127,7 +129,10 @@ def with_first_model(
 
 def _problem(training: snapshot.Training, name: str, earlier: Mapping[str, Any] | None) -> snapshot.Problem:
     if name == training.name:
-        why = "spec.model.from names this training itself. Name an earlier one."
+        why = (
+            "spec.model.from names this training itself, which has no model yet. To replace a training and "
+            "start from its model, use `hanse apply`."
+        )
         return snapshot.Problem(Reason.FIRST_MODEL_UNUSABLE, why)
     if earlier is None:
         why = (

@@ -18,7 +18,7 @@ from collections.abc import Collection, Sequence
 from coordinator.aggregator import final_report, hub_messages
 from coordinator.aggregator.rounds import instructions, round_rules
 from coordinator.models import training_status
-from coordinator.operator.planning import members, selection, snapshot
+from coordinator.operator.planning import members, owner_waits, selection, snapshot
 from coordinator.operator.planning.selection import Membership
 from federation.api import meta, sentences
 from federation.api import training as training_api
@@ -105,6 +105,8 @@ def assess(snap: snapshot.Snapshot, memberships: tuple[Membership, ...]) -> Quor
         reason, message = _explain_gathering(candidates, available)
     else:
         reason, message = _explain_wait(snap, memberships, agreed, available, minimum)
+    if reason != TrainingReason.ENOUGH_CLUSTERS:
+        message = f"{owner_waits.describe(memberships)} {message}".lstrip()
     return Quorum(can_start, must_pause, reason, message, awaited_members, minimum)
 
 

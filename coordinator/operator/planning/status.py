@@ -690,6 +690,9 @@ def _cluster(
         bytes_up=bytes_up,
         bytes_down=bytes_down,
         transfer=transfer,
+        remaining_replies=before.remaining_replies
+        if report is None or report.remaining_replies is None
+        else report.remaining_replies,
         override=client.override,
         processes=None if client.processes == default.processes else client.processes,
     )

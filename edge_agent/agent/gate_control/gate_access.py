@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from edge_agent.agent import events
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
-from edge_agent.agent.gate_control import revisions
+from edge_agent.agent.gate_control import allowances, revisions
 from edge_agent.gate import activity, holds, local_certificates, routes
 from edge_agent.policy import decision
 from federation.runtime import processes
@@ -41,6 +41,7 @@ class GateAccess:
         self.routes_directory = routes_directory
         self.state_directory = state_directory
         self._routes = routes.RouteDirectory(routes_directory)
+        self.allowances = allowances.Allowances(state_directory)
         self.revisions = revisions.Revisions(state_directory)
 
     @functools.cached_property
@@ -84,6 +85,8 @@ class GateAccess:
             release=allowed.release,
             approved_replies=allowed.approved_replies,
             approval=allowed.approval,
+            allowance=allowed.allowance,
+            sharing=allowed.sharing,
             masks=allowed.masks,
             attestation=allowed.attestation,
             run_config=assignment.run_config if allowed.masks or allowed.attestation else None,

@@ -59,7 +59,7 @@ class HubView:
         else:
             self._publish(entry, _build_idling_report(entry))
         sent = self._sent.get(entry.assignment.uid)
-        if sent is not None and (report := _add_losses(sent.report, entry)) != sent.report:
+        if sent is not None and (report := _add_terms(sent.report, entry)) != sent.report:
             sent.report = report
             if not sent.is_withheld:
                 self._send(sent.report)
@@ -96,22 +96,23 @@ class HubView:
     def _publish(self, entry: Entry, report: instructions.Report | None) -> None:
         if report is None:
             return
-        report = _add_losses(report, entry)
+        report = _add_terms(report, entry)
         sent = self._sent.get(report.uid)
         if sent is None or sent.report != report:
             self._sent[report.uid] = _Sent(report)
             self._send(report)
 
 
-def _add_losses(report: instructions.Report, entry: Entry) -> instructions.Report:
-    """They follow from the rule and the assignment alone, so a concealed client has no part in them."""
+def _add_terms(report: instructions.Report, entry: Entry) -> instructions.Report:
+    """They follow from the rule and the hub's messages alone, so a concealed client has no part in them."""
     if not isinstance(entry.decision, decision.Allowed):
-        return dataclasses.replace(report, losses=(), withheld_metrics=())
+        return dataclasses.replace(report, losses=(), withheld_metrics=(), remaining_replies=None)
     needs = rule_losses.read_needs(entry.assignment)
     return dataclasses.replace(
         report,
         losses=entry.decision.list_losses(needs),
         withheld_metrics=entry.decision.list_withheld_metrics(needs),
+        remaining_replies=entry.decision.remaining_replies,
     )
 
 

@@ -117,6 +117,8 @@ def _event(
             details["trainer_persons"] = str(terms.trainer_persons or "")
         if decided.approved_replies:
             message += f"; at most {decided.approved_replies:,} replies"
+        if decided.allowance:
+            message += f", of {decided.allowance:,} for all runs of its project"
         if decided.masks is not None:
             message += f". {decided.masks.describe(shares_noise=decided.may_share_noise).removesuffix('.')}"
         if decided.attestation is not None:

@@ -57,7 +57,10 @@ class Writer:
         policies = []
         for policy in declared.policies:
             requests = [request.manifest() for request in usage.waiting.get(policy.name, ())]
-            policies.append(policy.manifest() | {"status": {"requests": requests}})
+            of_policy = {"requests": requests}
+            if allowances := usage.allowances.get(policy.name):
+                of_policy["allowances"] = [allowance.manifest() for allowance in allowances]
+            policies.append(policy.manifest() | {"status": of_policy})
         datasets = []
         for dataset in declared.datasets:
             status = usage.add_to(EdgeDatasetStatus(), dataset).manifest()

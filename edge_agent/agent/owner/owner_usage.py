@@ -14,6 +14,7 @@ class Usage:
     """Describes what waits and runs at one moment. Datasets are identified by their spec.name.
 
     waiting: the requests for an approval, by the name of the policy that asks.
+    allowances: what remains of the projects' approvals, by the name of their policy.
     trainings: those that use each dataset, as sorted NAMESPACE/NAME.
     clients: those that are to stop when idle.
     reloaded: the owner's latest reload that all clients of a dataset have followed.
@@ -22,6 +23,7 @@ class Usage:
     """
 
     waiting: Mapping[str, Sequence[approvals.ApprovalRequest]] = dataclasses.field(default_factory=dict)
+    allowances: Mapping[str, tuple[approvals.Allowance, ...]] = dataclasses.field(default_factory=dict)
     trainings: Mapping[str, Sequence[str]] = dataclasses.field(default_factory=dict)
     clients: Mapping[str, tuple[datasets.ClientUse, ...]] = dataclasses.field(default_factory=dict)
     budgets: Mapping[str, dataset_privacy.PrivacyStatus] = dataclasses.field(default_factory=dict)

@@ -261,6 +261,8 @@ class Owner:
                     waiting = self._usage.waiting.get(policy.name, ())
                     lacks_kueue = await self._lacks_kueue_for(policy)
                     policy_status = owner_objects.policy_status(policy, now, waiting, lacks_kueue=lacks_kueue)
+                    allowances = self._usage.allowances.get(policy.name) or None
+                    policy_status = policy_status.model_copy(update={"allowances": allowances})
                     all_written = await self._write(policy, policy_status) and all_written
             owned = self._owned
             for resource in owned.invalid:

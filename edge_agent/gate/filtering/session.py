@@ -25,7 +25,7 @@ import threading
 from collections.abc import Sequence
 
 from edge_agent.audit import writer
-from edge_agent.gate import data_changes, holds, routes, sessions
+from edge_agent.gate import data_changes, holds, routes, sessions, shared_models
 from edge_agent.gate.filtering import (
     approval_counts,
     client_side,
@@ -60,6 +60,8 @@ _UNRELATED_TO_CONTENT = {
     "rounds",
     "approved_replies",
     "approval",
+    "allowance",
+    "sharing",
     "egress_bytes_per_day",
     "egress_rule",
     "higher_limits",
@@ -253,6 +255,10 @@ class Filtering:
     def _count_in_approval(self, count: int) -> int:
         if self._route.approval is None:
             return 0
+        if self._route.allowance is not None:
+            if count > (self._route.approved_replies or 0):
+                return 0  # it gets no reply, and must not take one that another run was promised
+            count = 0  # what the run has sent under an earlier approval has counted there
         return approval_counts.count_message(self._outlet.state_directory, self._route.approval, count)
 
     # -- steps 2 and 3 ---------------------------------------------------------------------------------------
@@ -306,12 +312,25 @@ class Filtering:
                 lambda: self._steps.prepare(self._read_request(entry, message))
             )
             reply = await self._steps.combine(request, ask)
+            if self._is_shared(message):
+                outlet, path = self._outlet, self._spool.message_path(entry)
+                await waiting.run_in_thread(
+                    shared_models.store,
+                    outlet.state_directory,
+                    outlet.cluster,
+                    self._route,
+                    path,
+                    reply.metrics,
+                )
             for_audit = of_copies.merge(findings.Findings(privacy=reply.privacy_record))
             await waiting.run_in_thread(
                 lambda: self._store(entry, self._steps.encode(request, reply), for_audit)
             )
         except Exception as error:
             await waiting.run_in_thread(self._store_stopped, entry, message, error, of_copies)
+
+    def _is_shared(self, message: codec.OutgoingMessage) -> bool:
+        return self._route.sharing is not None and reading.is_evaluation(message.header)
 
     @functools.cached_property
     def _filters(self) -> Sequence[chain.Link]:
@@ -332,12 +351,20 @@ class Filtering:
             raise replies.Refused(
                 f"release.maximumReplies allows {release.maximum_replies:,} replies; ask the edge's owner"
             )
+        allowance = self._route.allowance
+        if allowance is not None and not 0 < entry.count_in_approval <= allowance:
+            raise replies.Refused(
+                f"this run has used its {self._route.approved_replies:,} replies, or all runs the "
+                f"{allowance:,} of the owner's approval; simulate the app, and run `hanse handout` again"
+            )
         if entry.count > (approved := self._route.approved_replies or entry.count):
             raise replies.Refused(
                 f"the owner's approval of {self._route.rounds:,} rounds covers {approved:,} replies; ask the "
                 "edge's owner to raise release.repliesPerRound"
             )
-        if entry.count_in_approval > (approved := self._route.approved_replies or release.maximum_replies):
+        if entry.count_in_approval > (
+            approved := allowance or self._route.approved_replies or release.maximum_replies
+        ):
             raise replies.Refused(
                 f"the owner's approval covers {approved:,} replies, and earlier trainings of this name have "
                 f"used {entry.count_in_approval - entry.count:,} of them; ask the edge's owner to withdraw "
@@ -348,6 +375,8 @@ class Filtering:
                 "the dataset has fewer than release.minimumExamples; ask the edge's owner",
                 replies.Cause.TOO_FEW_EXAMPLES,
             )
+        if self._is_shared(message):
+            shared_models.check_size(self._route, self._spool.message_path(entry))
         names = tuple(dict.fromkeys(link.name for link in self._filters))
         request = reading.read_request(
             message, release, examples=examples, is_last_round=entry.is_last_round, filter_names=names

@@ -21,6 +21,7 @@ from pydantic import Field
 
 from federation.api import dataset, meta
 from federation.api.meta import ApiModel, Change, Doc
+from federation.api.owner_rules import release, statements
 
 ANNOTATION = f"{meta.GROUP}/approvals"
 """An annotation of an EdgePolicy: a JSON list of verdicts, oldest first."""
@@ -36,6 +37,15 @@ MOST_WHOLE_RUN_CONFIGS = 4
 MAXIMUM_TEXT_CHARACTERS = 400
 MOST_REQUESTS = 30
 MOST_SENTENCES = 16
+MOST_ALLOWANCES = 100
+
+DEFAULT_RUNS = 10
+"""For how many runs like the reviewed one the approval of a project suffices."""
+ROUNDS_KEY = "num-server-rounds"
+EVALUATION = "Evaluation"
+"""The strategy that trains nothing."""
+_EVALUATION_REPLIES = 4
+"""One reply, and the retries after a failure."""
 
 APP_PART_BYTES = 700 * 1024
 """How much of an app one ConfigMap holds for a review."""
@@ -99,6 +109,19 @@ class Terms(ApiModel):
     creator: Annotated[
         _Text, Doc("is the user on the hub who created the training. It is empty if unknown.", _AGENT)
     ] = ""
+    project: Annotated[
+        _Text | None,
+        Doc("is NAMESPACE/NAME if the approval covers many runs of the trainings NAME and NAME-*.", _AGENT),
+    ] = None
+    statement: Annotated[
+        statements.Statement | None, Doc("is what each of these runs may send, and may vary.", _AGENT)
+    ] = None
+
+    def count_replies(self) -> int:
+        """Return how many replies one run of a project may send."""
+        if self.strategy == EVALUATION or self.statement is None:
+            return _EVALUATION_REPLIES
+        return self.statement.count_replies(self.rounds) + release.SPARE_REPLIES
 
     @property
     def id(self) -> str:
@@ -196,6 +219,14 @@ class ApprovalRequest(ApiModel):
     automatic_rule: Annotated[
         _Text, Doc("is a rule that allows it at another time without an approval.", _AGENT)
     ] = ""
+    runs: Annotated[
+        meta.Count | None,
+        Doc("is the number of runs that a project's approval allows, unless the owner grants fewer.", _AGENT),
+    ] = None
+    ledger: Annotated[
+        _Text | None,
+        Doc("identifies the edge's counts of replies. A project's approval ends if they are lost.", _AGENT),
+    ] = None
     renews: Annotated[
         dt.datetime | None,
         Doc("is the time of an approval of the same terms that no longer suffices, if there is one.", _AGENT),
@@ -213,13 +244,26 @@ class ApprovalRequest(ApiModel):
         return self.terms.model_copy(update={"run_config": self.whole_run_config or self.terms.run_config})
 
 
+class Allowance(ApiModel):
+    """What remains of a project's approval."""
+
+    project: Annotated[_Text, Doc("is the project, as NAMESPACE/NAME.", _AGENT)]
+    replies: Annotated[meta.BigCount, Doc("is the number of replies that the approval allows.", _AGENT)]
+    remaining_replies: Annotated[
+        meta.BigCount, Doc("is what is left of them, less what begun runs may still send.", _AGENT)
+    ]
+
+
 class Result(StrEnum):
     APPROVED = "Approved"
     REJECTED = "Rejected"
 
 
 class Verdict(ApiModel):
-    """An approval or a rejection. by: the owner's Kubernetes user. reason: the hub receives it."""
+    """An approval or a rejection. by: the owner's Kubernetes user. reason: the hub receives it.
+
+    runs, ledger: of a project's approval; see `ApprovalRequest`.
+    """
 
     result: Result
     terms: Terms
@@ -227,6 +271,18 @@ class Verdict(ApiModel):
     at: pydantic.AwareDatetime
     expires: pydantic.AwareDatetime | None = None
     reason: Annotated[str, Field(max_length=MAXIMUM_REASON_CHARACTERS)] = ""
+    runs: Annotated[int, Field(ge=1, le=DEFAULT_RUNS)] | None = None
+    ledger: _Text | None = None
+
+    @property
+    def id(self) -> str:
+        """A digest that changes only if the owner decides again. The gate counts replies by it."""
+        return hashlib.sha256(f"{self.terms.id} {self.at.timestamp()}".encode()).hexdigest()
+
+    @property
+    def allowance(self) -> int:
+        """The replies that all runs of a project share."""
+        return (self.runs or 1) * self.terms.count_replies()
 
     def has_expired(self, now: dt.datetime) -> bool:
         return self.expires is not None and now >= self.expires
@@ -255,6 +311,26 @@ def verdicts_in(annotation: str) -> tuple[Verdict, ...]:
 
 def annotation_of(verdicts: Iterable[Verdict]) -> str:
     return json.dumps([verdict.manifest(defaults=False) for verdict in verdicts], separators=(",", ":"))
+
+
+def introduce_rejection(cluster: str) -> str:
+    """Return how an edge's message about a rejection begins. The hub has no other sign of one."""
+    return f"The owner of {cluster} has rejected "
+
+
+def is_in_project(training: str, project: str) -> bool:
+    """Both are names, or both are NAMESPACE/NAME."""
+    return training == project or training.startswith(f"{project}-")
+
+
+def list_latest(verdicts: Iterable[Verdict]) -> list[Verdict]:
+    """Return the latest approval of each project."""
+    approved = (
+        verdict for verdict in verdicts if verdict.result is Result.APPROVED and verdict.terms.project
+    )
+    return list(
+        {verdict.terms.project: verdict for verdict in sorted(approved, key=lambda each: each.at)}.values()
+    )
 
 
 def names_in(annotation: str) -> list[str]:

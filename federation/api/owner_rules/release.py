@@ -5,7 +5,8 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Annotated
 
-from pydantic import Field
+from pydantic import Field, SerializationInfo, SerializerFunctionWrapHandler, model_serializer
+from pydantic.alias_generators import to_camel
 
 from federation.api import meta
 from federation.api.meta import ApiModel, Change, Doc
@@ -54,6 +55,12 @@ class MetricRounds(StrEnum):
     NEVER = "Never"
 
 
+class LimitSource(StrEnum):
+    """Where the limits of an egress policy come from, besides its own fields."""
+
+    APPROVAL = "Approval"
+
+
 class Notice(StrEnum):
     """What an edge tells the data scientist about a reply. `release_words` has a sentence for each."""
 
@@ -89,6 +96,17 @@ class CustomFilter(ApiModel):
 class Release(ApiModel):
     """What may leave the edge. The gate builds each reply from these values alone."""
 
+    # This is inside `release`, so that an edge which drops it still filters, and releases no arrays.
+    limits_from: Annotated[
+        LimitSource | None,
+        Doc(
+            "makes the gate enforce the spec.statement that the owner has approved. Each training that the "
+            "rule selects then waits for such an approval, which covers many runs of its project. The other "
+            "fields are ceilings, and those about arrays, replies, metrics and the deadline have no "
+            "defaults.",
+            _ANY,
+        ),
+    ] = None
     arrays: Annotated[
         tuple[Name, ...],
         Field(max_length=MAXIMUM_ARRAY_NAMES),
@@ -232,6 +250,14 @@ class Release(ApiModel):
             _ANY,
         ),
     ] = ()
+
+    @model_serializer(mode="wrap")
+    def _omit_open_limits(self, serialize: SerializerFunctionWrapHandler, info: SerializationInfo):  # type: ignore[no-untyped-def]  # a type would replace the schema
+        """A default that is written out would become a ceiling."""
+        fields = serialize(self)
+        for name in type(self).model_fields.keys() - self.model_fields_set if self.limits_from else ():
+            fields.pop(to_camel(name) if info.by_alias else name, None)
+        return fields
 
     def replies_in(self, rounds: int) -> int:
         """Return how many messages the app may answer if the owner has approved this many rounds."""

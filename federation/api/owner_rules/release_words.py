@@ -108,6 +108,11 @@ def bytes_per_training(release: api.Release, replies: int | None = None) -> int:
     return replies * release.array_bytes + _METRIC_BYTES * (replies * early_count + late_values)
 
 
+def bytes_in_allowance(release: api.Release, replies: int) -> int:
+    """Return the most bytes in the replies of many runs, in which the hub can call every round the last."""
+    return replies * (release.array_bytes + _METRIC_BYTES * len(release.app_metrics))
+
+
 def describe(
     release: api.Release | None, *, states_rounds: bool = True, replies: int | None = None
 ) -> list[str]:

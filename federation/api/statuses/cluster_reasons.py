@@ -51,6 +51,11 @@ class ClusterReason(Documented):
         "The owner's egress policy lets less leave than spec.statement needs. The edge waits until the owner "
         "has changed the fields in the message.",
     )
+    STATEMENT_NEEDED = (
+        "StatementNeeded",
+        "The owner's rule takes its limits from an approved spec.statement, and the training has none for "
+        "its app. Run `hanse handout` again.",
+    )
     IMAGE_NOT_ALLOWED = "ImageNotAllowed", "The rule does not allow the client's image."
     APP_NOT_ALLOWED = "AppNotAllowed", "The rule does not allow the app's digest or signature."
     STRATEGY_NOT_ALLOWED = "StrategyNotAllowed", "The rule does not allow the training's strategy."
@@ -204,3 +209,8 @@ UNUSABLE_REPLIES: frozenset[str] = frozenset(
 
 FAILED_REPLIES: frozenset[str] = UNUSABLE_REPLIES | {ClusterReason.DEADLINE_EXCEEDED}
 """Why a round has no reply of a cluster that it asked. These reasons can end a training."""
+
+WAITS_FOR_AN_EDIT: frozenset[str] = frozenset(
+    {ClusterReason.RELEASE_TOO_NARROW, ClusterReason.STATEMENT_NEEDED}
+)
+"""Neither time nor an approval ends these waits."""

@@ -269,7 +269,7 @@ class Assignment:
         Declaration(
             _check_needs,
             OnChange.DECIDE_AGAIN,
-            Harmless("It can only make the edge wait or warn."),
+            Harmless("It only makes the edge wait or warn, unless `release.limitsFrom` makes it a term."),
             wire_name="statement_json",
         ),
     ] = ""
@@ -305,7 +305,9 @@ class Assignment:
     def current_statement(self) -> statements.Statement | None:
         """The statement, if it describes what this assignment will send."""
         statement = statements.parse(self.statement)
-        return statement if statement and self.trains and statement.app_digest == self.proven_digest else None
+        if statement is None or statement.app_digest != self.proven_digest:
+            return None
+        return statement if self.trains else statement.without_arrays()
 
     @property
     def identity(self) -> Identity:

@@ -131,19 +131,20 @@ def is_set(name: str) -> bool:
     return bool(option(name))
 
 
-def confirm(question: str, *, yes: bool) -> None:
+def confirm(question: str, *, yes: bool, verb: str = "delete") -> None:
     """Ask for confirmation, and end the command unless the answer is yes.
 
     yes: whether --yes was given, for scripts. Without a terminal the command ends.
+    verb: what is done then. It ends with e.
     """
     if yes:
         return
     if not sys.stdin.isatty():
         raise Refused(
-            "nothing was deleted, because there is no terminal to ask at; add --yes to delete all this"
+            f"nothing was {verb}d, because there is no terminal to ask at; add --yes to {verb} all this"
         )
     if not typer.confirm(question, err=True):
-        raise Refused("nothing was deleted")
+        raise Refused(f"nothing was {verb}d")
 
 
 def print_error(message: str) -> None:

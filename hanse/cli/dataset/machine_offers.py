@@ -14,10 +14,11 @@ from federation.api import dataset, manifests, meta
 from federation.api.text import yaml_text
 from hanse.apps.analytics import column_advice, offered_columns
 from hanse.cli.common import help_pages, options, output
+from hanse.cli.dataset import offer_updates
 from hanse.common.display import tables
 from hanse.common.session.errors import Refused
 from hanse.edge import machines
-from hanse.edge.datasets import proposals
+from hanse.edge.datasets import offered, proposals
 from hanse.edge.keys import gates
 from hanse.installation import edge_manifests
 
@@ -72,6 +73,9 @@ def offer(
         list[str] | None,
         typer.Option(metavar="COLUMN", help="Prevent templates from using this column. Can be repeated."),
     ] = None,
+    yes: Annotated[
+        bool, typer.Option("--yes", "-y", help="Update an offered dataset without asking.")
+    ] = False,
     namespace: options.EdgeNamespace = edge_manifests.NAMESPACE,
     form: output.Form = output.Output.TEXT,
 ) -> None:
@@ -84,6 +88,9 @@ def offer(
     On a standalone edge, this writes an EdgeDataset and an EdgePolicy into one file, which you can edit or
     remove. On a cluster, it requires --from, copies the files into a new PVC called NAME-data, and applies
     both objects.
+
+    If the dataset is offered already, --from shows what the new file changes, and asks before it updates both
+    objects. What you have set yourself stays, and so do `privacy` and the files in the PVC.
 
     Examples:
         # Offer a directory on a standalone edge
@@ -109,9 +116,10 @@ def offer(
     if not directory.is_dir():
         problem = "is a file; put it into a directory of its own" if directory.exists() else "does not exist"
         raise Refused(f"{directory} {problem}")
+    earlier = None if proposal_file is None else offered.find(session, machine, namespace, name)
     if proposal_file is None:
         proposal = offering.propose(name, directory, node_config)
-    elif examples:
+    elif examples or earlier is not None:
         proposal = proposals.read(proposal_file, name)
     else:
         raise Refused("--from needs --examples N, about the number of your rows; it is your edge's weight")
@@ -124,9 +132,20 @@ def offer(
     if share_noise:
         proposal.to_manifests()  # refuses invalid options first
         proposal = proposal.with_shared_noise()
+    given_config, given_columns = node_config, columns
     node_config, columns = (proposal.data.get(key, {}) for key in ("nodeConfig", "columns"))
     document: dict[str, object] = {"dataset": name, "nodeConfig": node_config}
-    if machine is None:
+    if earlier is not None:
+        if share_noise:
+            raise Refused("an update never changes privacy; omit --share-noise, and edit the EdgeDataset")
+        chosen = {"nodeConfig": given_config, "declare": declared, "columns": given_columns}
+        spec = offer_updates.run(session, machine, earlier, proposal, directory, chosen, yes=yes)
+        node_config, columns = (spec.get(key, {}) for key in ("nodeConfig", "columns"))
+        proposal = dataclasses.replace(
+            proposal, data={key: value for key, value in spec.items() if key != "volume"}
+        )
+        place, document["nodeConfig"] = "its manifests follow the new file", node_config
+    elif machine is None:
         session.run(proposals.offer_on_cluster, namespace, proposal, directory)
         place, document["claim"] = f"its files are in PVC {proposal.claim}", proposal.claim
     else:

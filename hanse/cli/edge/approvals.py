@@ -21,7 +21,7 @@ from hanse.installation import edge_manifests
 
 
 @help_pages.grouped(
-    {"Reviewing": "--show --save --decided", "Deciding": "--for --reject --withdraw --request --yes"}
+    {"Reviewing": "--show --save --decided", "Deciding": "--for --runs --reject --withdraw --request --yes"}
 )
 def approve(
     training: Annotated[
@@ -43,6 +43,12 @@ def approve(
             help="Make the approval expire after this time, such as 30d (default: never).",
         ),
     ] = None,
+    runs: Annotated[
+        int | None,
+        typer.Option(
+            metavar="N", help="Let a project's approval suffice for only this many runs (default: 10)."
+        ),
+    ] = None,
     reject: Annotated[
         str | None, typer.Option(metavar="REASON", help="Reject the training. Its author sees the reason.")
     ] = None,
@@ -62,7 +68,7 @@ def approve(
 ) -> None:
     """Review, approve or reject trainings at your edge.
 
-    Run this with the edge's kubeconfig. An approval covers only the app and run config that you reviewed.
+    Run this with the edge's kubeconfig. An approval covers only the app and the runs that you reviewed.
 
     In a terminal, the command shows the review and asks you to confirm. Without a terminal, or with a pipe
     or a redirection, it requires --yes.
@@ -79,7 +85,7 @@ def approve(
     """
     actions = {
         "--show" if save is None else "--save": show or save is not None,
-        "--for": valid_seconds is not None,
+        "--for" if runs is None else "--runs": valid_seconds is not None or runs is not None,
         "--reject": reject is not None,
         "--withdraw": withdraw,
         "--decided": decided,
@@ -121,7 +127,9 @@ def approve(
         )
     else:
         _ask(open_reviews, yes=yes)
-        names = access.run(session, namespace, approvals.approve, open_reviews, valid_seconds=valid_seconds)
+        names = access.run(
+            session, namespace, approvals.approve, open_reviews, valid_seconds=valid_seconds, runs=runs
+        )
         _report(form, training, "is approved", names)
 
 
@@ -164,13 +172,20 @@ def _list_waiting(session: Session, namespace: str, form: output.Output) -> None
 
 def _list_verdicts(session: Session, namespace: str, training: str, form: output.Output) -> None:
     verdicts = access.run(session, namespace, approvals.decided)
-    documents = [verdict for verdict in verdicts if training in ("", verdict["training"])]
+    documents = [
+        verdict
+        for verdict in verdicts
+        if training in ("", verdict["training"], verdict.get("terms", {}).get("project"))
+    ]
     rows = [
         {
             "TRAINING": item["training"],
             "POLICY": item["policy"],
             "RESULT": "Expired" if item.get("expired") else item["result"],
             "APP": item["terms"]["appDigest"][:19] if "terms" in item else "any",
+            "REPLIES LEFT": f"{item['remainingReplies']:,} of {item['replies']:,}"
+            if "replies" in item
+            else None,
             "BY": item.get("by"),
             "AT": item.get("at"),
             "EXPIRES": item.get("expires"),
@@ -214,9 +229,12 @@ def _lines(review: approvals.Review) -> Iterator[str]:
         yield from _section("Bundled packages and files", app.packages() or ["none"])
         yield from _section("Who supplies the packages", review.origins)
         yield from _section("Lines that may not look like what they are", review.unusual_lines)
-    if (last := review.last_approved) is not None:
+    if (last := review.baseline) is not None:
         changes = [f"{name}: {old!r} is now {new!r}" for name, (old, new) in review.changed_terms().items()]
-        title = f"Changes since the approval by {last.by or 'an unknown user'} at {last.at:%Y-%m-%d %H:%M %Z}"
+        verdict = "approval" if last is review.last_approved else "rejection"
+        title = (
+            f"Changes since the {verdict} by {last.by or 'an unknown user'} at {last.at:%Y-%m-%d %H:%M %Z}"
+        )
         yield from _section(
             title, [*(changes or ["none; it has expired or is used up"]), *_as_code(review.difference or ())]
         )

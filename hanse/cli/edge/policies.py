@@ -11,7 +11,7 @@ import typer
 from edge_agent.policy import behaviour
 from federation.api import sentences
 from federation.api.owner_rules import approvals
-from federation.api.statuses import reasons
+from federation.api.statuses import cluster_reasons
 from hanse.cli.common import groups, options, output
 from hanse.common.display import tables
 from hanse.common.session.errors import Refused
@@ -85,10 +85,7 @@ def try_training(
         fetches_licences=licences,
     )
     output.result(form, "\n".join(_lines(document)), document)
-    if (
-        document["decision"] == "Refused"
-        or document.get("reason") == reasons.ClusterReason.RELEASE_TOO_NARROW
-    ):
+    if document["decision"] == "Refused" or document.get("reason") in cluster_reasons.WAITS_FOR_AN_EDIT:
         raise typer.Exit(output.FAILED)
 
 

@@ -1,4 +1,4 @@
-"""The end of `hanse simulate --sweep`: a table with the best run first, and what to do next."""
+"""The end of a sweep: a table with the best run first, and what to do next."""
 
 from __future__ import annotations
 
@@ -13,14 +13,15 @@ from hanse.common.display import tables
 from hanse.common.session import suggestions
 from hanse.common.session.session import Session
 from hanse.results import rankings, selection
-from hanse.simulation import sweep_files, sweeps, undeclared_records
+from hanse.simulation import sweep_files, sweep_results, undeclared_records
 
 
-def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
+def show(session: Session, sweep: sweep_results.Results, form: output.Output) -> None:
     """Print the result, and fail unless some runs have completed and all others have diverged."""
     ranking, ended = sweep.ranking, sweep.sorted_runs
-    picture = None if sweep.is_interrupted else sweep_files.draw(session, sweep.tag, ranking)
-    table_files = [] if sweep.is_interrupted else sweep_files.write_tables(session, sweep.tag, ranking)
+    has_files = sweep.is_simulated and not sweep.interruption
+    picture = sweep_files.draw(session, sweep.tag, ranking) if has_files else None
+    table_files = sweep_files.write_tables(session, sweep.tag, ranking) if has_files else []
     if form.is_document:
         selection.note_direction(
             session, ended, ranking.metric, f"use: {_other_order(sweep, ranking.metric)}"
@@ -43,12 +44,17 @@ def show(session: Session, sweep: sweeps.Sweep, form: output.Output) -> None:
         files = [("table", str(path)) for path in table_files] + (
             [("picture", str(picture))] if picture else []
         )
-        for label, text in (*sweeps.problems(sweep), *_describe_best(sweep), *files, *_next_steps(sweep)):
+        for label, text in (
+            *sweep_results.problems(sweep),
+            *_describe_best(sweep),
+            *files,
+            *_next_steps(sweep),
+        ):
             typer.echo(f"{label:<13}{tables.plain(text)}")
     if undeclared := sorted({name for record in ended for name in record.report.undeclaredRecords}):
         session.note(f"{undeclared_records.describe(undeclared)}.")
-    if sweep.is_interrupted:
-        raise sweeps.interruption(sweep)
+    if sweep.interruption:
+        raise sweep.interruption
     failed = [record for record in ended if record.state != TrainingPhase.COMPLETED]
     if len(failed) == len(ended) or not all(record.diverged for record in failed):
         raise typer.Exit(output.FAILED)
@@ -58,7 +64,7 @@ def _has_groups(ranking: rankings.Ranking) -> bool:
     return bool(ranking.metric) and (ranking.has_seeds or len(ranking.partitions) > 1)
 
 
-def _print_tables(sweep: sweeps.Sweep) -> None:
+def _print_tables(sweep: sweep_results.Results) -> None:
     ended = sweep.sorted_runs
     metrics = dict.fromkeys(name for record in ended for name in record.main_metrics)
     if sweep.ranking.varies_threshold:
@@ -73,7 +79,7 @@ def _print_tables(sweep: sweeps.Sweep) -> None:
         typer.echo(f"{tables.table([tables.plain(column.upper()) for column in header], means)}\n")
 
 
-def _describe_best(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
+def _describe_best(sweep: sweep_results.Results) -> Iterator[tuple[str, str]]:
     ranking = sweep.ranking
     if not ranking.winners or ranking.direction is None:
         return
@@ -96,16 +102,22 @@ def _describe_best(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
     if not ranking.direction.is_known:
         yield "if not", _other_order(sweep, ranking.metric)
     if best := sweep.best:
-        yield "its results", str(best.directory)
+        if best.directory:
+            yield "its results", str(best.directory)
         yield "its report", suggestions.command("report", shlex.quote(best.run))
 
 
-def _next_steps(sweep: sweeps.Sweep) -> Iterator[tuple[str, str]]:
-    yield "next", suggestions.command("runs", "list", "--tag", sweep.tag)
+def _next_steps(sweep: sweep_results.Results) -> Iterator[tuple[str, str]]:
     completed = [record.run for record in sweep.sorted_runs if record.can_be_best]
+    if not sweep.is_simulated:
+        if completed:
+            yield "next", suggestions.command("models", "fetch", completed[0])
+        return
+    yield "next", suggestions.command("runs", "list", "--tag", sweep.tag)
     if len(completed) > 1:
         yield "or", suggestions.command("runs", "compare", *map(shlex.quote, completed[:2]))
 
 
-def _other_order(sweep: sweeps.Sweep, metric: str) -> str:
-    return suggestions.command("runs", "list", "--tag", sweep.tag, "--sort", shlex.quote(metric), "--reverse")
+def _other_order(sweep: sweep_results.Results, metric: str) -> str:
+    runs = ("--tag", sweep.tag) if sweep.is_simulated else ("-n", sweep.tag.partition("/")[0])
+    return suggestions.command("runs", "list", *runs, "--sort", shlex.quote(metric), "--reverse")

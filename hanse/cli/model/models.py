@@ -14,13 +14,15 @@ from federation.api import training as training_api
 from federation.apps import written_files
 from federation.models import app_metrics, figure_coverage, stored_models
 from hanse.cli.common import groups, help_pages, options, output, times
-from hanse.cli.model import model_comparison, stored
+from hanse.cli.model import model_comparison, shared, stored
 from hanse.common.api_server import kube_api
 from hanse.common.display import tables
 from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.edge import shared_models
 from hanse.hub import trainings
 from hanse.hub.storage import downloads, models, stored_versions, team_stores
-from hanse.results import earlier_runs, model_cards
+from hanse.results import earlier_runs, model_cards, run_finder
 
 FETCH = "fetch"
 
@@ -40,8 +42,8 @@ class _Models(groups.Group):
 
 app = groups.group(
     "models",
-    "Fetch, list, compare and delete trained models.\n\n`hanse models TRAINING` is short for `hanse models "
-    "fetch TRAINING`.",
+    "Fetch, list, evaluate, compare and delete trained models.\n\n`hanse models TRAINING` is short for "
+    "`hanse models fetch TRAINING`.",
     {
         "Download a training's model": "hanse models cardiology/hospitals --to ./hospitals",
         "List the models of all namespaces": "hanse models list -A",
@@ -87,13 +89,19 @@ def fetch(
     wrote into DIR/files. It also works after the training has been deleted. If DIR already contains a
     different model, that one is moved to a subdirectory named after its SHA-256.
 
+    At an edge, this downloads the model that the hub has shared.
+
     Examples:
         # Download a training's model
         hanse models fetch cardiology/hospitals --to ./hospitals
     """
     session = options.session()
     choice = stored_versions.Choice(version, team_stores.named_store(store, endpoint, secret))
-    if choice == stored_versions.NEWEST and (run := models.find_simulation(session, training, in_namespace)):
+    if choice == stored_versions.NEWEST and (shelf := _find_shelf(session, training, namespace)):
+        where, model = shared.fetch(shelf, training, to)
+    elif choice == stored_versions.NEWEST and (
+        run := models.find_simulation(session, training, in_namespace)
+    ):
         where, model = models.copy_simulated(session, run, to)
     else:
         name = session.training_name(training, in_namespace)
@@ -111,6 +119,11 @@ def fetch(
             typer.echo(
                 f"{directory}  {len(app_files)} file{'s' if len(app_files) > 1 else ''} of the ServerApp"
             )
+
+
+def _find_shelf(session: Session, typed: str, namespace: str) -> shared_models.Shelf | None:
+    run = run_finder.exact(typed)
+    return None if run and earlier_runs.is_run(run) else shared.find_shelf(session, namespace)
 
 
 @app.command("list", connects=True)
@@ -136,8 +149,8 @@ def show(
 ) -> None:
     """List the models of trainings or simulations.
 
-    On a hub, this shows each training's newest model. Without options, it lists the simulations in
-    hanse-runs/ if there are any.
+    On a hub, this shows each training's newest model, and at an edge the shared ones. Without options, it
+    lists the simulations in hanse-runs/ if there are any.
 
     Examples:
         # List the models of all namespaces
@@ -159,6 +172,9 @@ def show(
     of_hub = session.command("models", "list", "-A")
     if listed:
         output.note(f"these are simulations; see the hub's models with: {of_hub}")
+    elif shelf := shared.find_shelf(session, hub_namespace):
+        shared.show(shelf, form)
+        return
     else:
         where = "" if everywhere else namespace or session.own_namespace()
         existing = session.run(trainings.listed, namespace, everywhere=everywhere)
@@ -219,6 +235,7 @@ def describe(
         typer.echo("\n".join(model_cards.description(title, card)))
 
 
+app.command("evaluate", connects=True)(shared.evaluate)
 app.command("delete", connects=True)(stored.delete)
 app.command("tidy", connects=True)(stored.tidy)
 

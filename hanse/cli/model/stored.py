@@ -9,6 +9,7 @@ import typer
 
 from federation.api import meta, sentences
 from hanse.cli.common import help_pages, options, output, times
+from hanse.cli.model import shared
 from hanse.common.api_server import kube_api
 from hanse.common.session.session import Session
 from hanse.hub.storage import stored_versions, team_stores
@@ -91,13 +92,16 @@ def delete(
     """Delete a training's stored models, after confirmation.
 
     Hanse refuses to delete a model that is being served, that a training starts from, or that the status of
-    an existing training refers to.
+    an existing training refers to. At an edge, this deletes the model that the hub has shared.
 
     Examples:
         # Delete one version
         hanse models delete cardiology/hospitals --version 20
     """
     session = options.session()
+    if not (versions or store) and (shelf := shared.find_shelf(session, hub_namespace)):
+        shared.delete(shelf, training, form, yes=yes)
+        return
     namespace, name = kube_api.namespaced(session.training_name(training, in_namespace))
     team = team_stores.Team(namespace, hub_namespace, team_stores.named_store(store, endpoint, secret))
     _carry_out(session, session.run(stored_versions.deletion, team, name, versions or ()), yes, form)

@@ -134,7 +134,7 @@ def _run_sweep(
     experiment = sweeps.Sweep(session, request, sweep_settings.parse(call.sweep), notes, call.timeout)
     display = view.Silent() if output.is_set(output.QUIET) else view.Lines(Console(stderr=form.is_document))
     experiment.run(call.parallel, display, resume=call.resume)
-    sweep_summary.show(session, experiment, form)
+    sweep_summary.show(session, experiment.results, form)
 
 
 def _plan(

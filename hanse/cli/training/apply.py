@@ -17,7 +17,7 @@ from hanse.cli.common import help_pages, options, output, times
 from hanse.cli.training import watch
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
-from hanse.hub.submitting import restarts, submission
+from hanse.hub.submitting import own_models, restarts, submission
 
 
 class DryRun(enum.StrEnum):
@@ -30,7 +30,7 @@ class DryRun(enum.StrEnum):
 
 @help_pages.grouped(
     {
-        "Training": "--filename --namespace --set --signature --all-wheels --dry-run --yes",
+        "Training": "--filename --namespace --set --sweep --signature --all-wheels --dry-run --yes",
         "Following": "--no-watch --timeout --logs",
     }
 )
@@ -58,6 +58,14 @@ def apply(
         ),
     ] = "",
     settings: options.Settings = None,
+    sweep: Annotated[
+        list[str] | None,
+        typer.Option(
+            metavar="NAME=A,B",
+            help="Train once for each value of an app setting or a spec.PATH field, one run after another, "
+            "and compare the results. Repeat it for a grid. After Ctrl-C, the same command continues.",
+        ),
+    ] = None,
     signature_paths: options.Signatures = None,
     dry_run: Annotated[
         DryRun,
@@ -79,8 +87,8 @@ def apply(
         typer.Option(
             "-y",
             "--yes",
-            help="Replace a training or create a namespace without asking. Hanse still refuses to delete the "
-            "only copy of finished rounds.",
+            help="Replace a training, create a namespace or start a sweep without asking. Hanse still "
+            "refuses to delete the only copy of finished rounds.",
         ),
     ] = False,
     all_processors: Annotated[
@@ -108,6 +116,8 @@ def apply(
     Examples:
         # Submit a project, and show the app's output
         hanse apply simulations/hospitals --logs
+        # Compare two learning rates on the real sites
+        hanse apply handout/training.yaml --sweep learning-rate=0.1,0.5
         # Check a manifest without applying it
         hanse apply -f training.yaml --dry-run
     """
@@ -115,6 +125,22 @@ def apply(
     if bool(file) == bool(filename):
         raise Refused("specify one manifest, as in `hanse apply training.yaml`")
     place = Path(file or filename)
+    if sweep:
+        if logs or no_watch or dry_run is not DryRun.NONE:
+            raise Refused("--logs, --no-watch and --dry-run are for one run; omit them, or --sweep")
+        from hanse.cli.experiment import sweep_summary  # a single run does not wait for these imports
+        from hanse.projects import hub_sweeps
+        from hanse.simulation import sweep_settings
+
+        grid = sweep_settings.parse(sweep)
+        runs = hub_sweeps.HubSweep(session, place, grid, settings or [], namespace, signature_paths or ())
+        if not yes:
+            _confirm_namespaces(session, runs.objects)
+        if waits := session.run(runs.find_waits):
+            output.note(" ".join(waits))
+            output.confirm("Start the sweep anyway?", yes=yes, verb="schedule")
+        sweep_summary.show(session, runs.run(timeout, all_processors=all_processors), form)
+        return
     packed = packing.submission_of(session, place, settings or [], namespace, signature_paths or ())
     submission.check(session, packed, place, asks_hub=dry_run is not DryRun.CLIENT)
     objects = packed.objects
@@ -124,6 +150,7 @@ def apply(
     if dry_run is DryRun.NONE and not yes:
         _confirm_namespaces(session, objects)
     if dry_run is not DryRun.CLIENT:
+        session.run(own_models.pin, objects)
         needed = session.run(restarts.needed, objects)
         _confirm_restarts(session, needed, is_dry_run=dry_run is DryRun.SERVER, yes=yes)
         session.run(

@@ -85,7 +85,12 @@ def show(
         source = session.training_name(run, namespace)
     else:
         source = run_finder.find(session, run, namespace, in_context=session.has_cluster())
-    if isinstance(source, str) and (machine := machines.find(session)) is not None:
+    machine = machines.find(session) if isinstance(source, str) else None
+    if (
+        isinstance(source, str)
+        and machine is not None
+        and (not session.has_cluster() or client_logs.locate(machine, source))
+    ):
         if follow or previous:
             raise Refused("--follow and --previous are for a cluster; omit them on a standalone edge")
         client_logs.read(machine, source, tail, on_line)

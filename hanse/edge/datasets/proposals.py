@@ -29,7 +29,7 @@ from federation.kube import client
 from hanse.common.api_server import kube_api
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
-from hanse.edge.datasets import uploads
+from hanse.edge.datasets import updates, uploads
 from hanse.installation import applying, edge_manifests
 
 _DATA_FIELDS: Final = frozenset(
@@ -58,6 +58,7 @@ class Proposal:
     person: the column that a file proposes for spec.columns.person. `data` lacks it.
     warnings: what a file would have lowered, and what it lowers.
     compares_datasets: the policy also has the rule of `derive_comparison_rule`.
+    record: what a file has proposed, for its next version; see `updates`.
     """
 
     name: str
@@ -66,6 +67,7 @@ class Proposal:
     person: str = ""
     warnings: tuple[str, ...] = ()
     compares_datasets: bool = False
+    record: str = ""
 
     @property
     def claim(self) -> str:
@@ -148,7 +150,11 @@ class Proposal:
             "EdgePolicy": {"rules": rules},
         }
         head, names = {"apiVersion": meta.API_VERSION}, {"name": self.name, "namespace": namespace}
-        documents = [{**head, "kind": kind, "metadata": {**names}, "spec": specs[kind]} for kind in specs]
+        documents: list[dict[str, Any]] = [
+            {**head, "kind": kind, "metadata": {**names}, "spec": specs[kind]} for kind in specs
+        ]
+        if self.record:
+            documents[0]["metadata"] = {**names, "annotations": {updates.ANNOTATION: self.record}}
         for document in documents:
             validation.parse(document, "the options")
         return documents
@@ -189,9 +195,10 @@ def read(file: Path, name: str) -> Proposal:
         raise Refused(f"{file} {fault}, so nothing was offered; check the name, or ask the file's author")
     fields = {key: value for key, value in data.manifest(defaults=False).items() if key != "volume"}
     warnings = tuple(_describe_weak_choices(data.privacy, rule))
-    return Proposal(
+    proposal = Proposal(
         name, fields, rule.manifest(defaults=False), warnings=warnings, compares_datasets=bool(further_rules)
     ).without_weakening()
+    return dataclasses.replace(proposal, record=updates.record(proposal.to_manifests()))
 
 
 def _check_comparisons(
@@ -263,6 +270,8 @@ def _describe_weak_choices(
             f"your approval of {rule.approved_with} will also cover its comparisons, in which other sites "
             "receive a model of your data alone, and the hub receives histograms of your columns"
         )
+    if rule.release is not None and rule.release.limits_from is not None:
+        yield "the rule leaves its limits to your approvals, so read in each review what can leave"
     if rule.packages is not None:
         yield "the rule lets the app bring packages, which are code that no review shows"
     if rule.privacy is not None and rule.privacy.trainer is not None:

@@ -15,9 +15,7 @@ from federation.system import strict_paths
 from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
-from hanse.edge.datasets import proposals
-
-_HEADER = "# Written by `hanse datasets offer`. The agent applies your changes immediately.\n"
+from hanse.edge.datasets import offered, proposals
 
 
 def offer(session: Session, machine: machines.Machine, proposal: proposals.Proposal, directory: Path) -> Path:
@@ -44,7 +42,7 @@ def offer(session: Session, machine: machines.Machine, proposal: proposals.Propo
         )
     policies = [item.manifest() for item in declared if isinstance(item, policy.EdgePolicy)]
     proposals.note_automatic_rules(session, policies, name)
-    machine_access.write_for_agent(file, _HEADER + yaml_text.dump(documents))
+    machine_access.write_for_agent(file, offered.HEADER + yaml_text.dump(documents))
     return file
 
 

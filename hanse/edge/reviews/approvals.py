@@ -10,6 +10,7 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime as dt
+import json
 from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
@@ -37,6 +38,22 @@ _LACKS_KEYS = (
     "It can start only after you have stored the keys of the other edges' gates with `hanse gate trust`."
 )
 
+_STATEMENT_LABELS = {
+    "arrays": "arrays that leave",
+    "arrayBytes": "bytes of arrays in a reply",
+    "repliesPerRound": "replies in a round",
+    "otherReplies": "further replies",
+    "metricNames": "metrics that leave",
+    "lastRoundMetrics": "metrics that leave only at the end",
+    "integerMetrics": "metrics that are integers",
+    "metricDecimals": "decimals of metrics",
+    "replyDeadlineSeconds": "seconds for a reply",
+    "choices": "varied choices",
+    "ranges": "varied ranges",
+}
+_KEPT_APPROVALS = 8
+"""Of one project. An earlier one serves only the runs that began under it."""
+
 _Verdicts = Sequence[approvals.Verdict]
 
 
@@ -45,8 +62,9 @@ class Review:
     """What a training asks for. All texts except `policy` can come from the hub.
 
     app: None if the edge does not have the app's code; `gaps` then says why.
-    last_approved: the latest approval under this name, even if it has expired.
-    approved_app, difference: that approval's app, and a unified diff from it; None if an app is missing.
+    last_approved: the latest approval under this name or in its project, even if it has expired.
+    last_rejected: the latest rejection, if it is later than that.
+    approved_app, difference: the app of `baseline`, and a unified diff from it; None if an app is missing.
     gaps: sentences about what cannot be shown.
     origins: sentences about who supplies the app's packages.
     template: the template of Hanse from which the app was made, if any.
@@ -64,6 +82,12 @@ class Review:
     origins: tuple[str, ...] = ()
     template: known_templates.Match | None = None
     unusual_lines: tuple[str, ...] = ()
+    last_rejected: approvals.Verdict | None = None
+
+    @property
+    def baseline(self) -> approvals.Verdict | None:
+        """The verdict with which the request is compared. A rejected app may not have been read in full."""
+        return self.last_approved or self.last_rejected
 
     @property
     def hides_settings(self) -> bool:
@@ -72,6 +96,10 @@ class Review:
     def answer(self) -> template_promises.Answer:
         """Return the plain sentences with which a review begins."""
         summary = [f"Warning: {_HIDDEN_SETTINGS}."] if self.hides_settings else []
+        if (rejected := self.last_rejected) and rejected.terms.app_digest != self.request.terms.app_digest:
+            summary.append(
+                f"You have rejected an earlier version: {sentences.sentence(rejected.reason or '')}"
+            )
         summary += self.request.warnings or ()
         of_template = template_promises.Answer([])
         if self.template is not None and self.app is not None:
@@ -109,10 +137,11 @@ class Review:
 
     def changed_terms(self) -> dict[str, tuple[Any, Any]]:
         """Return the approved and the asked value of each term that has changed, by its name in JSON."""
-        if self.last_approved is None:
+        if self.baseline is None:
             return {}
-        before, after = self.last_approved.terms.manifest(), self.request.terms.manifest()
-        values = {name: (before.get(name, ""), after.get(name, "")) for name in after | before}
+        before, after = self.baseline.terms.manifest(), self.request.terms.manifest()
+        of_statement = _compare_statements(before.pop("statement", {}), after.pop("statement", {}))
+        values = {name: (before.get(name, ""), after.get(name, "")) for name in after | before} | of_statement
         return {name: (old, new) for name, (old, new) in values.items() if old != new}
 
     def document(self) -> dict[str, Any]:
@@ -134,6 +163,27 @@ class Review:
             changes = None if self.difference is None else list(self.difference)
             document |= {"lastApproved": self.last_approved.manifest(), "difference": changes}
         return document | {"gaps": list(self.gaps)}
+
+
+def _compare_statements(before: dict[str, Any], after: dict[str, Any]) -> dict[str, tuple[Any, Any]]:
+    """Return the changes in what may leave. Of a list, only the added and the removed entries are shown."""
+    sizes = [statement.get("sharedModel", {}).get("maximumBytes", "") for statement in (before, after)]
+    changes: dict[str, tuple[Any, Any]] = {"bytes of a model that the edge keeps": (sizes[0], sizes[1])}
+    for name, label in _STATEMENT_LABELS.items():
+        old, new = before.get(name, ""), after.get(name, "")
+        if isinstance(old, list) and isinstance(new, list):
+            removed, added = (
+                ", ".join(
+                    item if isinstance(item, str) else json.dumps(item)
+                    for item in items
+                    if item not in others
+                )
+                for items, others in ((old, new), (new, old))
+            )
+            old = f"with {removed}" if removed else added and f"without {added}"
+            new = f"with {added}" if added else removed and f"without {removed}"
+        changes[label] = old, new
+    return changes
 
 
 def _describe_asker(terms: approvals.Terms) -> str:
@@ -170,10 +220,13 @@ def decided_in(policies: Sequence[client.Object]) -> list[dict[str, Any]]:
     for policy in policies:
         place = {"policy": policy["metadata"]["name"]}
         rows += [{"training": name, **place, "result": "Approved"} for name in _names(policy)]
+        allowances = {item["project"]: item for item in (policy.get("status") or {}).get("allowances") or ()}
+        latest = approvals.list_latest(_verdicts(policy))
         rows += [
             {"training": verdict.terms.training, **place, "request": verdict.terms.id}
             | verdict.manifest()
             | {"expired": verdict.has_expired(now)}
+            | (allowances.get(verdict.terms.project, {}) if verdict in latest else {})
             for verdict in _verdicts(policy)
         ]
     return rows
@@ -203,16 +256,30 @@ async def reviews(edge: access.Edge, training: str, request_id: str = "") -> lis
         described = [(policy, request) for policy, request in described if request.terms.id == request_id]
         if not described:
             raise Refused(f"{training} does not wait with the request {request_id}; review it again")
+    projects = {request.terms.project for _, request in described} - {None}
     earlier = [
         verdict
         for policy in policies
         for verdict in _verdicts(policy)
-        if verdict.terms.training == training and verdict.result is approvals.Result.APPROVED
+        if verdict.terms.training == training or verdict.terms.project in projects
     ]
-    last_approved = max(reversed(earlier), key=lambda verdict: verdict.at, default=None)
+    earlier.sort(key=lambda verdict: verdict.at)
+    last_approved = next(
+        (each for each in reversed(earlier) if each.result is approvals.Result.APPROVED), None
+    )
+    last_rejected = earlier[-1] if earlier and earlier[-1] is not last_approved else None
     return [
         await _with_apps(
-            edge, Review(training, policy["metadata"]["name"], request, None, last_approved), policy
+            edge,
+            Review(
+                training,
+                policy["metadata"]["name"],
+                request,
+                None,
+                last_approved,
+                last_rejected=last_rejected,
+            ),
+            policy,
         )
         for policy, request in described
     ]
@@ -238,10 +305,10 @@ async def _with_apps(edge: access.Edge, review: Review, policy: client.Object) -
     request, terms = review.request, review.request.shown_terms
     app, gap = await _app(edge, terms.app_digest)
     gaps, before, difference = [gap] if gap else [], None, None
-    if app is not None and review.last_approved is not None:
-        before, _ = await _app(edge, review.last_approved.terms.app_digest)
+    if app is not None and review.baseline is not None:
+        before, _ = await _app(edge, review.baseline.terms.app_digest)
         if before is None:
-            gaps.append("the edge does not have the app that was last approved, so the code is not compared")
+            gaps.append("the edge does not have the app that was last reviewed, so the code is not compared")
         else:
             difference = await asyncio.to_thread(tuple, app_reviews.difference(before, app))
     if app is not None:
@@ -306,7 +373,10 @@ def _waiting(policy: client.Object) -> list[tuple[str, approvals.ApprovalRequest
     entries: list[tuple[str, approvals.ApprovalRequest | None]] = [
         (request.terms.training, request)
         for request in requests
-        if not any(verdict.terms == request.terms and verdict.at != request.renews for verdict in settled)
+        if not any(
+            verdict.terms == request.terms and (request.renews is None or verdict.at > request.renews)
+            for verdict in settled
+        )
     ]
     entries += [(name, None) for name in status.get("awaitingApproval") or () if name not in described]
     return [(name, request) for name, request in entries if name not in _names(policy)]
@@ -331,13 +401,24 @@ def _verdicts(policy: client.Object) -> _Verdicts:
 
 
 async def approve(
-    edge: access.Edge, open_reviews: Sequence[Review], *, valid_seconds: float | None = None
+    edge: access.Edge,
+    open_reviews: Sequence[Review],
+    *,
+    valid_seconds: float | None = None,
+    runs: int | None = None,
 ) -> list[str]:
     """Approve exactly what was reviewed, and return the names of the policies. Raises: Refused, Failed.
 
     valid_seconds: after this time the training waits again; None: never.
+    runs: for how many runs the approval of a project suffices; None: as many as the review says.
     """
     for review in open_reviews:
+        if runs is not None and not 1 <= runs <= (review.request.runs or 1):
+            raise Refused(
+                f"nothing was approved, because this request is for at most {review.request.runs or 1} "
+                f"{'runs' if (review.request.runs or 1) > 1 else 'run'}; pass a number from 1 to that, or "
+                "none"
+            )
         # Owners judge a template by its settings.
         if review.hides_settings and review.template:
             raise Refused(f"nothing was approved, because {_HIDDEN_SETTINGS}")
@@ -346,7 +427,7 @@ async def approve(
         if not 1 <= valid_seconds <= MAXIMUM_VALID_SECONDS:
             raise Refused("an approval can be valid for 1 second to 3650 days, or without an end")
         expires = _now() + dt.timedelta(seconds=round(valid_seconds))
-    return await _record(edge, open_reviews, result=approvals.Result.APPROVED, expires=expires)
+    return await _record(edge, open_reviews, runs=runs, result=approvals.Result.APPROVED, expires=expires)
 
 
 async def reject(edge: access.Edge, open_reviews: Sequence[Review], reason: str) -> list[str]:
@@ -372,13 +453,18 @@ async def withdraw(edge: access.Edge, training: str) -> list[str]:
     """
 
     def remainder(policy: client.Object) -> dict[str, str]:
-        others = [verdict for verdict in _verdicts(policy) if verdict.terms.training != training]
+        others = list_unaffected(_verdicts(policy), training)
         return {
             APPROVAL_ANNOTATION: ",".join(name for name in _names(policy) if name != training),
             approvals.ANNOTATION: approvals.annotation_of(others) if others else "",
         }
 
-    names = sorted({row["policy"] for row in await decided(edge) if row["training"] == training})
+    names = sorted(
+        policy["metadata"]["name"]
+        for policy in await edge.objects(access.POLICY)
+        if training in _names(policy)
+        or len(list_unaffected(_verdicts(policy), training)) < len(_verdicts(policy))
+    )
     if not names:
         raise Refused(f"{training} has neither an approval nor a rejection in namespace {edge.namespace}")
     for name in names:
@@ -386,24 +472,54 @@ async def withdraw(edge: access.Edge, training: str) -> list[str]:
     return names
 
 
+def list_unaffected(verdicts: _Verdicts, training: str) -> list[approvals.Verdict]:
+    """Return what remains after a withdrawal.
+
+    The approvals of the training's project all go, because an earlier one would otherwise hold again. They
+    stay only if the training has nothing but rejections, whose removal then ends their suspension.
+    """
+    results = {verdict.result for verdict in verdicts if verdict.terms.training == training}
+    return [
+        verdict
+        for verdict in verdicts
+        if verdict.terms.training != training
+        and not (
+            results != {approvals.Result.REJECTED}
+            and verdict.result is approvals.Result.APPROVED
+            and verdict.terms.project is not None
+            and approvals.is_in_project(training, verdict.terms.project)
+        )
+    ]
+
+
 def _now() -> dt.datetime:
     return dt.datetime.now(dt.UTC).replace(microsecond=0)
 
 
-async def _record(edge: access.Edge, open_reviews: Sequence[Review], **fields: Any) -> list[str]:
+async def _record(
+    edge: access.Edge, open_reviews: Sequence[Review], runs: int | None = None, **fields: Any
+) -> list[str]:
     fields |= {"by": approvals.bounded(await edge.user())}
     for review in open_reviews:
 
         def extended(policy: client.Object, review: Review = review) -> dict[str, str]:
-            terms = review.request.terms
-            others = [verdict for verdict in _verdicts(policy) if verdict.terms != terms]
-            # Its time tells an approval from the one before, and gives it a count of its own.
-            following = [
-                verdict.at + dt.timedelta(seconds=1)
-                for verdict in _verdicts(policy)
-                if verdict.terms == terms
+            request, earlier = review.request, _verdicts(policy)
+            related = [
+                verdict
+                for verdict in earlier
+                if verdict.terms == request.terms
+                or (request.terms.project and verdict.terms.project == request.terms.project)
             ]
-            verdict = approvals.Verdict(terms=terms, at=max([_now(), *following]), **fields)
+            # Its time tells a verdict from those before, and gives an approval a count of its own.
+            at = max([_now(), *(verdict.at + dt.timedelta(seconds=1) for verdict in related)])
+            verdict = approvals.Verdict(terms=request.terms, at=at, **fields)
+            replaced = [other for other in related if other.terms == request.terms]
+            if request.terms.project and verdict.result is approvals.Result.APPROVED:
+                verdict = verdict.model_copy(update={"runs": runs or request.runs, "ledger": request.ledger})
+                replaced = [other for other in related if other.result is verdict.result][
+                    : 1 - _KEPT_APPROVALS
+                ]
+            others = [other for other in earlier if other not in replaced]
             text = approvals.annotation_of([*others, verdict])
             if len(text) > approvals.MAXIMUM_ANNOTATION_BYTES:
                 raise Refused(

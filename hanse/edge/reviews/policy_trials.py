@@ -13,7 +13,7 @@ from typing import Any
 
 from coordinator.operator.planning import desired, snapshot
 from edge_agent.agent.datasets import offers
-from edge_agent.policy import answers, combining, decision, overlaps, private_data, reviews
+from edge_agent.policy import answers, combining, decision, overlaps, private_data, projects, reviews, rules
 from edge_agent.policy.privacy import accountant, budget
 from federation.api import manifests, meta, policy, sentences
 from federation.api.dataset import EdgeDataset
@@ -302,6 +302,8 @@ def run(
         },
     )
     now = dt.datetime.now(dt.UTC)
+    request = dataclasses.replace(request, is_private=bool(dataset and dataset.privacy))
+    request = projects.add_project(request, [rule for owners in policies for rule in rules.read(owners)], now)
     decided = combining.decide(request, policies, now)
     for note in _try_overrides(resolver, tried, request, policies, now):
         session.note(note)

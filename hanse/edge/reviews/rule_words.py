@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 from collections.abc import Iterator, Sequence
 
 from edge_agent.policy import run_configs
@@ -96,7 +97,10 @@ def _scope(rule: api.PolicyRule) -> Iterator[str]:
 
 def _conditions(rule: api.PolicyRule) -> Iterator[str]:
     is_manual = rule.approval is api.Approval.MANUAL
-    yield "Each waits for your approval." if is_manual else "They run without your approval."
+    if rule.release is not None and rule.release.limits_from is not None:
+        yield "Each needs your approval of its project."
+    else:
+        yield "Each waits for your approval." if is_manual else "They run without your approval."
     if is_manual and rule.approved_with:
         yield (
             f"Your approval of {rule.approved_with} also covers the listed trainings that compare it, so "
@@ -161,7 +165,14 @@ def _leaves(rule: api.PolicyRule) -> Iterator[str]:
             "You trust these apps to run DP-SGD: each app sees everyone's records, and must clip each "
             "person's change. The dataset must be private, and only noisy sums leave."
         )
-    if rule.release is not None:
+    if rule.release is not None and rule.release.limits_from is not None:
+        yield "Only what you have approved can leave. One approval covers many runs of a project."
+        ceilings = rule.release.manifest(defaults=False)
+        del ceilings["limitsFrom"]
+        yield from (
+            f"Whatever you approve, {name} is {json.dumps(value)}." for name, value in ceilings.items()
+        )
+    elif rule.release is not None:
         yield from release_words.describe(rule.release)
         yield from _release_details(rule.release)
     elif not masks and not has_trainer:

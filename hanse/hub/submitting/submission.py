@@ -47,15 +47,20 @@ def check(
     raise readiness.NotReady(subject, problems)
 
 
+async def list_clusters(session: Session) -> list[cluster_api.ClusterView] | None:
+    """Return None if the user may not list them."""
+    try:
+        return list(map(cluster_api.read_cluster, (await session.api.list("EdgeCluster")).items))
+    except (errors.Forbidden, errors.NotFound):
+        return None
+
+
 async def _warn(session: Session, submission: packing.Submission) -> Sequence[cluster_api.ClusterView]:
     """Report what hub and owners will refuse. Return the clusters, if the user may list them."""
     trainings = submission.candidates.values()
     for warning in await allowed_images.warnings(session, [training.spec for training in trainings]):
         session.note(warning)
-    try:
-        edge_clusters = list(map(cluster_api.read_cluster, (await session.api.list("EdgeCluster")).items))
-    except (errors.Forbidden, errors.NotFound):
-        edge_clusters = None
+    edge_clusters = await list_clusters(session)
     for name, training in submission.candidates.items():
         notes = [*owners_rules.warnings(edge_clusters, training), *_check_clients(edge_clusters, training)]
         if (lock := training.lock) is not None:

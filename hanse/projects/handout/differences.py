@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from edge_agent.policy import private_data
+from edge_agent.policy import ceilings, private_data
 from federation.api import policy, sentences
 from federation.api.owner_rules import release, statements
 from federation.models import app_metrics
@@ -51,6 +51,10 @@ def list_notes(
     if terms is None or statement is None:
         yield _explain_open_replies(simulation)
         return
+    has_fixed_limits = terms.limits_from is None
+    if not has_fixed_limits:
+        terms = ceilings.combine(statement, [ceilings.read(terms, statement)])
+        yield "an edge on 0.13.0 refuses these files; if an owner cannot upgrade, add --fixed-limits"
     if proposal.privacy is not None:
         terms = private_data.limit_metrics(terms, proposal.privacy)
         yield "the datasets are private, so the model and its metrics get new noise in each training"
@@ -63,7 +67,7 @@ def list_notes(
     )
     withheld = rule_losses.list_withheld_metrics(needs, terms)
     yield from rule_losses.describe(rule_losses.find(needs, terms), needs, withheld)
-    if terms.integer_metrics:
+    if terms.integer_metrics and has_fixed_limits:
         yield (
             f"release.integerMetrics keeps {sentences.listed(terms.integer_metrics, 3)} as integers; an edge "
             "on 0.13.0 refuses that field, so its owner upgrades first, or removes the field and sends floats"

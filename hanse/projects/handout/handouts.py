@@ -34,13 +34,23 @@ from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.edge.datasets import proposals
 from hanse.edge.reviews import app_reviews, known_templates
-from hanse.projects.handout import differences, kustomization, needs, numbering, owner_rules, simulated_runs
+from hanse.projects.handout import (
+    differences,
+    earlier_handouts,
+    kustomization,
+    needs,
+    numbering,
+    owner_rules,
+    simulated_runs,
+    varied_settings,
+)
 from hanse.results import earlier_runs, personalization, records
 from hanse.simulation import undeclared_records
 from hanse.simulation.local import dataset_writes, private, scenario
 
 DIRECTORY, OWNERS = "handout", "owners"
 
+_GENERATED = (OWNERS, "app", "training.yaml", kustomization.FILE, kustomization.DIRECTORY)
 _SHOWN_CHARACTERS = 80
 _MEMBER_LABEL = f"handout.{meta.GROUP}/"
 """With a training's name, it marks the edges of a handout that has more than a selector can list."""
@@ -80,29 +90,17 @@ _STEP_FOR_MASKS = """\
 
 
 def write(
-    session: Session,
-    project: Path,
-    clusters: Sequence[str],
-    *,
-    masks: bool,
-    purpose: str,
-    run: Path | None,
-    compares: bool = False,
-    daily_limit: bool = False,
+    session: Session, project: Path, options: earlier_handouts.Options, run: Path | None = None
 ) -> dict[str, proposals.Proposal]:
     """Write the training, its app and the owners' files into DIRECTORY. Return the proposals by cluster.
 
-    clusters: empty for the simulated edges. compares: the approval also covers the comparisons.
-    daily_limit: the rule limits the bytes of a day, and has no egress policy.
-
     Raises: Refused, ManifestError, AppError, OSError.
     """
+    compares = options.compares
     plan, target = scenario.read(project), project / DIRECTORY
     if plan.app_directory is None or not plan.selected_edges:
         raise Refused(f"{project} needs an app in a directory, and an edge with the training's dataset")
-    clusters = _choose_clusters(plan, clusters)
-    if target.exists():
-        raise Refused(f"{target} exists already; remove or rename it")
+    clusters = _choose_clusters(plan, options.clusters)
     run = simulated_runs.check(plan, run) if run else simulated_runs.find(plan, records.readable(session))
     if refusal := noiseless_fields.describe_refusal(plan.training.spec.privacy.manifest()):
         raise Refused(f"no handout was written, because {refusal}")
@@ -114,14 +112,14 @@ def write(
     packed = bundle.pack(plan.app_directory)
     stray_files.check(plan.app_directory, packed)
     template = _recognise_template(packed.data, packed.digest)
-    masks = masks or plan.training.spec.masks_updates
+    masks = options.masks or plan.training.spec.masks_updates
     if masks and template == "xgboost":
         raise Refused("secure aggregation cannot add up trees; omit it, or use the sklearn or torch template")
     if compares:
         _check_comparable(plan, clusters, masks=masks)
 
     # 1. The training. Under a release, the edges do not name their classes and columns.
-    training = _derive_training(plan, clusters, masks=masks, purpose=purpose)
+    training = _derive_training(plan, clusters, masks=masks, purpose=options.purpose)
     if template == "images":
         training["spec"]["app"].setdefault("runConfig", {})["classes"] = ",".join(_read_classes(run))
     run_config = training["spec"]["app"].get("runConfig", {})
@@ -144,9 +142,13 @@ def write(
     growth = _estimate_growth(plan, columns, len(clusters))
     simulation = simulated_runs.Simulation(plan, run, template, bundle.read(packed.data), record)
     statement = None
-    if not daily_limit and not owner_rules.needs_open_replies(simulation):
-        statement = needs.derive(simulation, packed.digest, masks=masks, compares=compares)
-    rule = owner_rules.derive(simulation, statement, growth=growth, baselines=clusters if compares else ())
+    if not options.daily_limit and not owner_rules.needs_open_replies(simulation):
+        statement = needs.derive(simulation, packed.digest, growth=growth, masks=masks, compares=compares)
+    rule = owner_rules.derive(simulation, statement, baselines=clusters if compares else ())
+    if statement is not None and not (options.fixed_limits or compares):
+        rule = owner_rules.leave_to_approvals(rule, statement)
+    if options.varied:
+        statement = _vary(simulation, training, statement, rule, options.varied, masks=masks)
     if masks:
         rule.setdefault("privacy", {})["secureAggregation"] = {"knownMembers": len(clusters)}
     numbered = numbering.choose(plan, plan.app_directory, simulation.files)
@@ -179,7 +181,8 @@ def write(
     notes += dict.fromkeys(warning for proposal in by_cluster.values() for warning in proposal.warnings)
 
     # 3. The files.
-    (target / OWNERS).mkdir(parents=True)
+    earlier_handouts.begin(target, options, _GENERATED)
+    (target / OWNERS).mkdir()
     _copy_app(plan.app_directory, packed.data, target / "app")
     if adds_columns:
         columns_file = target / "app" / private.COLUMNS
@@ -199,6 +202,29 @@ def write(
     ):
         session.note(note)
     return by_cluster
+
+
+def _vary(
+    simulation: simulated_runs.Simulation,
+    training: dict[str, Any],
+    statement: statements.Statement | None,
+    rule: Mapping[str, Any],
+    texts: Sequence[str],
+    *,
+    masks: bool,
+) -> statements.Statement:
+    """Return the statement with the varied settings, which the training then states. Raises: Refused."""
+    if statement is None or "limitsFrom" not in rule["release"] or masks or simulation.is_private:
+        raise Refused(
+            "no handout was written, because with fixed limits, a daily limit, --compare, secure aggregation "
+            "or a private dataset, an approval covers only one set of settings; pass --vary ''"
+        )
+    varied = statement.model_copy(update=varied_settings.parse(texts, simulation.run_config))
+    # An edge does not rely on the app's default for a setting that the approved run has stated.
+    names = [setting.name for setting in varied.ranges] + [setting.name for setting in varied.choices]
+    stated = {name: simulation.run_config[name] for name in names}
+    training["spec"]["app"].setdefault("runConfig", {}).update(stated)
+    return varied
 
 
 def _write_training(

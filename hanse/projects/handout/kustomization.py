@@ -14,8 +14,9 @@ from federation.kube import client
 from hanse.apps.packages import resolver
 
 FILE = manifests.KUSTOMIZATION_NAMES[0]
+DIRECTORY = "packed"
 
-_PACKED, _PATCH = "packed/app.yaml", "packed/patch.json"
+_PACKED, _PATCH = f"{DIRECTORY}/app.yaml", f"{DIRECTORY}/patch.json"
 _HEADER = f"""\
 # For `kubectl apply --server-side -k`. It applies training.yaml with the app in {_PACKED},
 # which later edits to the app's directory do not change.

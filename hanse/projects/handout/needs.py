@@ -11,14 +11,27 @@ from federation.models import app_metrics
 from hanse.projects.handout import early_metrics, gate_trial, templates_behind_gates
 from hanse.projects.handout.simulated_runs import TABLE_TEMPLATES, Simulation
 
+_STUDY_MARGIN = 1.5
+"""A study's sums follow from its plan. But real rows can have more levels, and need more steps."""
+_SIGNIFICANT_DIGITS = 3
+_DEFAULTS = release.Release()
 
-def derive(simulation: Simulation, app_digest: str, *, masks: bool, compares: bool) -> statements.Statement:
+
+def derive(
+    simulation: Simulation, app_digest: str, *, growth: float, masks: bool, compares: bool
+) -> statements.Statement:
     """Return what a real edge must be allowed to send, or raise Refused.
 
+    growth: by this factor a study's sums are larger on the real edges.
     compares: the owners' rule also covers the local-only baselines.
     """
     arrays, array_bytes = _measure_arrays(simulation)
     replies_per_round, other_replies = _count_replies(simulation)
+    if simulation.template == "study":
+        arrays, array_bytes = ("*",), math.ceil(_STUDY_MARGIN * growth * array_bytes)
+        other_replies = math.ceil(_STUDY_MARGIN * other_replies)
+    spec = simulation.plan.training.spec
+    decimals = _count_decimals(simulation, spec.model.keep.metric) if spec.model.keep else 0
     names, early = early_metrics.choose(simulation, masks=masks, compares=compares)
     return statements.Statement(
         app_digest=app_digest,
@@ -30,6 +43,8 @@ def derive(simulation: Simulation, app_digest: str, *, masks: bool, compares: bo
         last_round_metrics=tuple(name for name in names if name not in early),
         integer_metrics=tuple(sorted(_list_integers(simulation).intersection(names))),
         metric_record=_choose_metric_record(simulation),
+        metric_decimals=max(decimals, _DEFAULTS.metric_decimals),
+        reply_deadline_seconds=max(spec.round.deadline_seconds, _DEFAULTS.reply_deadline_seconds),
     )
 
 
@@ -98,3 +113,10 @@ def _choose_metric_record(simulation: Simulation) -> str:
     names = {name for form in simulation.replies for name, kinds in form.metrics.items() if kinds}
     names = {name for name in names if release.is_name(name) and "res." not in name}
     return names.pop() if len(names) == 1 and not simulation.is_private else release.METRIC_RECORD
+
+
+def _count_decimals(simulation: Simulation, metric: str) -> int:
+    """Return the decimals that keep a small metric from being rounded to the same value in all rounds."""
+    values = (phase.metrics.get(metric, 0) for phase in simulation.list_phases("Evaluate"))
+    smallest = min((abs(value) for value in values if value and math.isfinite(value)), default=1.0)
+    return min(_SIGNIFICANT_DIGITS - 1 - math.floor(math.log10(smallest)), release.MAXIMUM_DECIMALS)

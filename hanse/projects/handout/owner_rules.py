@@ -13,13 +13,9 @@ from hanse.projects.handout import gate_trial
 from hanse.projects.handout.simulated_runs import Simulation
 from hanse.simulation.local import reviewed_apps, scenario
 
-SPARE = 1.5
-"""A study's sums follow from its plan. But real rows can have more levels, and need more steps."""
-
 _TRAININGS_PER_DAY = 2
 """A limit on the bytes of a day leaves room for a second try."""
 _DEFAULTS = release.Release()
-_SIGNIFICANT_DIGITS = 3
 _COVERED_QUESTIONS = release.SPARE_REPLIES // 2
 """The other half of the spare replies remains for repeated rounds."""
 
@@ -28,13 +24,11 @@ def derive(
     simulation: Simulation,
     statement: statements.Statement | None,
     *,
-    growth: float,
     baselines: Sequence[str] = (),
 ) -> dict[str, Any]:
     """Return the rule without masks, or raise Refused if its gate would change the training.
 
     statement: None for a rule with a daily limit on bytes instead of an egress policy.
-    growth: by this factor a study's sums are larger on the real edges.
     baselines: the clusters whose local-only baselines the training's approval covers.
     """
     training = simulation.plan.training
@@ -49,9 +43,9 @@ def derive(
         daily_bytes = _TRAININGS_PER_DAY * len(names) * _count_training_bytes(simulation)
         return rule | {"limits": {"egressBytesPerDay": str(daily_bytes)}}
 
-    bounds = _bound_replies(simulation, statement, growth) | _bound_metrics(simulation, statement)
-    if (deadline_seconds := training.spec.round.deadline_seconds) > _DEFAULTS.reply_deadline_seconds:
-        bounds["replyDeadlineSeconds"] = deadline_seconds
+    bounds = _bound_replies(simulation, statement) | _bound_metrics(simulation, statement)
+    if statement.reply_deadline_seconds != _DEFAULTS.reply_deadline_seconds:
+        bounds["replyDeadlineSeconds"] = statement.reply_deadline_seconds
     if loss := _find_loss(simulation, release.Release.model_validate(bounds)):
         raise Refused(
             f"no handout was written, because under an egress policy, {loss}. If the replies must stay as "
@@ -74,22 +68,29 @@ def _count_training_bytes(simulation: Simulation) -> int:
     return max(len(phases), phases_per_round * simulation.stated_rounds) * largest_bytes
 
 
-def _bound_replies(simulation: Simulation, statement: statements.Statement, growth: float) -> dict[str, Any]:
-    rounds = simulation.stated_rounds
-    arrays, array_bytes, needed = (
-        list(statement.arrays),
-        statement.array_bytes,
-        statement.count_replies(rounds),
-    )
-    if simulation.template == "study":
-        arrays, array_bytes = ["*"], math.ceil(SPARE * growth * array_bytes)
-        replies = math.ceil(SPARE * needed)
-    else:
-        # The spare replies are for a few questions before the first round too.
-        replies = (
-            needed + release.SPARE_REPLIES - min(statement.other_replies, _COVERED_QUESTIONS if rounds else 0)
+def leave_to_approvals(rule: dict[str, Any], statement: statements.Statement) -> dict[str, Any]:
+    """Return the rule for the whole project, without limits of its own. Raises: Refused."""
+    if not statement.can_be_reviewed:
+        raise Refused(
+            "no handout was written, because the app has more names of metrics than a review can show; "
+            "report fewer, or add --fixed-limits"
         )
-    bounds = {"arrays": arrays, "maximumArrayBytes": str(array_bytes), "maximumReplies": replies}
+    (training,) = rule["trainings"]
+    trainings = [training, training | {"name": f"{training['name']}-*"}]
+    return rule | {"trainings": trainings, "release": {"limitsFrom": release.LimitSource.APPROVAL.value}}
+
+
+def _bound_replies(simulation: Simulation, statement: statements.Statement) -> dict[str, Any]:
+    rounds = simulation.stated_rounds
+    replies = statement.count_replies(rounds)
+    if simulation.template != "study":  # its statement has a margin
+        # The spare replies are for a few questions before the first round too.
+        replies += release.SPARE_REPLIES - min(statement.other_replies, _COVERED_QUESTIONS if rounds else 0)
+    bounds = {
+        "arrays": list(statement.arrays),
+        "maximumArrayBytes": str(statement.array_bytes),
+        "maximumReplies": replies,
+    }
     if rounds and replies > _DEFAULTS.count_approved_replies(rounds):
         per_round = math.ceil((replies - release.SPARE_REPLIES) / rounds)
         bounds["repliesPerRound"] = min(per_round, release.MAXIMUM_REPLIES_PER_ROUND)
@@ -108,12 +109,8 @@ def _bound_metrics(simulation: Simulation, statement: statements.Statement) -> d
         bounds["integerMetrics"] = list(statement.integer_metrics)
     if statement.metric_record != release.METRIC_RECORD:
         bounds["metricRecord"] = statement.metric_record
-    keep = simulation.plan.training.spec.model.keep
-    if (
-        keep is not None
-        and (decimals := _count_decimals(simulation, keep.metric)) > _DEFAULTS.metric_decimals
-    ):
-        bounds["metricDecimals"] = decimals
+    if statement.metric_decimals != _DEFAULTS.metric_decimals:
+        bounds["metricDecimals"] = statement.metric_decimals
     return bounds
 
 
@@ -126,13 +123,6 @@ def _find_loss(simulation: Simulation, terms: release.Release) -> str:
     if simulation.template:  # it does without the cells of a large confusion matrix, and a note says so
         terms = terms.model_copy(update={"metric_names": tuple(simulation.list_metrics())})
     return next(filter(None, (gate_trial.find_loss(form, terms) for form in simulation.replies)), "")
-
-
-def _count_decimals(simulation: Simulation, metric: str) -> int:
-    """Return the decimals that keep a small metric from being rounded to the same value in all rounds."""
-    values = (phase.metrics.get(metric, 0) for phase in simulation.list_phases("Evaluate"))
-    smallest = min((abs(value) for value in values if value and math.isfinite(value)), default=1.0)
-    return min(_SIGNIFICANT_DIGITS - 1 - math.floor(math.log10(smallest)), release.MAXIMUM_DECIMALS)
 
 
 def _find_trainer(plan: scenario.Scenario) -> dict[str, Any]:

@@ -27,6 +27,7 @@ from typing import Any
 
 from coordinator import open_files
 from coordinator.models import training_status
+from coordinator.models.training_view import Training
 from coordinator.telemetry import trace_ids
 from edge_agent.client.replies import forms
 from edge_agent.gate import gate_key
@@ -41,6 +42,7 @@ from federation.runtime.processes import Child, remove_tree
 from federation.system import durable, operating_system, parent_death
 from hanse.common.display import view
 from hanse.common.session.errors import SimulationError, SimulationFailed
+from hanse.edge import rehearsed_decisions
 from hanse.results import edge_reports, interim_files, live_status, outcomes
 from hanse.simulation import app_output
 from hanse.simulation.local import (
@@ -460,10 +462,21 @@ class Simulation:
         separate = {edge.name for edge in self._layout.separate}
         for edge in self._edges:
             scenario.write_edge(
-                known_members.with_keys(edge, gate_keys),
+                known_members.with_keys(self._with_decisions(edge), gate_keys),
                 state / "edges" / edge.name / "resources",
                 is_pooled=edge.name not in separate,
             )
+
+    def _with_decisions(self, edge: scenario.Edge) -> scenario.Edge:
+        if edge.name != self._options.owned_edge:
+            return edge
+        training = Training(self._plan.training.manifest()).full_name
+        decisions = rehearsed_decisions.Decisions.of(self._options.results, training, edge.name)
+        if decisions.read():
+            self._view.note(
+                f"your earlier decisions still hold; to forget them, delete {decisions.directory}"
+            )
+        return owning.with_earlier_decisions(edge, decisions)
 
     async def _start_edges(self, endpoints: Mapping[str, str], state: Path, logs: Path, server: str) -> None:
         gpus = self._layout.gpus.assign(self._layout.first_edges, self._options.lane)

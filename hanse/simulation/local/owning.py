@@ -8,9 +8,11 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from federation.api import policy, sentences
+from federation.api.owner_rules import approvals
 from hanse.common.session import suggestions
 from hanse.common.session.errors import SimulationError
 from hanse.common.session.session import Session
+from hanse.edge import rehearsed_decisions
 from hanse.simulation.local import scenario
 
 
@@ -39,6 +41,22 @@ def with_approvals(session: Session, plan: scenario.Scenario, name: str) -> scen
     return scenario.with_settings(
         dataclasses.replace(plan, edges=edges), [f"spec.clusters.minimum={minimum}"]
     )
+
+
+def with_earlier_decisions(edge: scenario.Edge, decisions: rehearsed_decisions.Decisions) -> scenario.Edge:
+    """Return the edge with the verdicts of earlier runs in its policies. Raises: Refused, OSError."""
+    texts = decisions.read()
+
+    def annotate(resource: scenario.EdgeResource) -> scenario.EdgeResource:
+        metadata = resource.metadata
+        if not isinstance(resource, policy.EdgePolicy) or metadata.name not in texts:
+            return resource
+        annotations = {**(metadata.annotations or {}), approvals.ANNOTATION: texts[metadata.name]}
+        return resource.model_copy(
+            update={"metadata": metadata.model_copy(update={"annotations": annotations})}
+        )
+
+    return dataclasses.replace(edge, resources=tuple(map(annotate, edge.resources)))
 
 
 def about_waits(edges: Sequence[scenario.Edge], results: Path) -> Iterator[str]:

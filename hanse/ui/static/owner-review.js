@@ -43,7 +43,7 @@ export class ReviewView {
     if (action === "approve") {
       const span = el("select", {}, SPANS.map(([days, text]) => el("option", { value: days }, text)));
       const content = [
-        el("p", {}, `It may then ${USES[terms.use]} ${terms.dataset}, with exactly this app and run config. If either changes, it waits again.`),
+        el("p", {}, `It may then ${USES[terms.use]} ${terms.dataset}, ${terms.project ? "with exactly this app, in the runs that the review describes. Anything else" : "with exactly this app and run config. If either changes, it"} waits again.`),
         subject,
         !files && el("p", { class: "box" }, "This page could not show you its code."),
         el("label", {}, "Valid for", span),
@@ -102,21 +102,22 @@ export class ReviewView {
         "section",
         { class: waits ? "card decision" : "card decision overtaken" },
         gone,
-        waits && el("p", { class: forbidden ? "box" : "note" }, forbidden ? prose(forbidden) : "An approval covers only this code and these terms."),
+        waits && el("p", { class: forbidden ? "box" : "note" }, forbidden ? prose(forbidden) : terms.project ? "An approval covers only this code, in the runs that are described above." : "An approval covers only this code and these terms."),
         el("p", { class: "buttons" }, el("button", { "data-do": "reject", disabled: isClosed }, "Reject…"), el("button", { class: "main", "data-do": "approve", disabled: isClosed }, "Approve…")),
       ),
     ];
   }
 
   changes() {
-    const { lastApproved, changedTerms } = this.review;
-    if (!lastApproved) return null;
+    const { lastApproved, lastRejected, changedTerms } = this.review;
+    const last = lastApproved ?? lastRejected;
+    if (!last) return null;
     const rows = Object.entries(changedTerms).map(([name, values]) => [el("th", { scope: "row" }, this.review.parts[name]?.[0] ?? name), ...values.map((value) => el("td", { class: "name" }, this.term(name, value)))]);
     return el(
       "section",
       { class: "card", id: "changes" },
-      el("h2", {}, `Changes since the approval by ${lastApproved.by || "an unknown user"}, ${words.ago(lastApproved.at)}`),
-      rows.length ? list(["What", "Approved", "Now"], rows) : el("p", {}, "Nothing has changed. That approval has expired, or was given in another policy."),
+      el("h2", {}, `Changes since the ${lastApproved ? "approval" : "rejection"} by ${last.by || "an unknown user"}, ${words.ago(last.at)}`),
+      rows.length ? list(["What", lastApproved ? "Approved" : "Rejected", "Now"], rows) : el("p", {}, "Nothing has changed. That approval has expired or is used up, or was given in another policy."),
     );
   }
 }

@@ -35,6 +35,7 @@ _OWN_SENTENCES = frozenset(
         ClusterReason.OUTSIDE_SCHEDULE,
         ClusterReason.APPROVAL_NEEDED,
         ClusterReason.RELEASE_TOO_NARROW,
+        ClusterReason.STATEMENT_NEEDED,
         ClusterReason.IMAGE_NOT_ALLOWED,
         ClusterReason.APP_NOT_ALLOWED,
         ClusterReason.STRATEGY_NOT_ALLOWED,

@@ -242,6 +242,66 @@ async def test_a_run_waits_for_a_wider_rule_and_a_second_run_for_a_new_approval(
         await edge.start(second)
 
 
+@pytest.mark.promise("All runs of a project together send no more replies than its owner has approved")
+async def test_a_project_admits_only_the_runs_that_its_allowance_carries_to_their_end(
+    edge: WiredEdge,
+) -> None:
+    first = edge.training()
+    statement = {"appDigest": first.app_digest, "arrays": ["weights"], "arrayBytes": 8, "repliesPerRound": 2}
+    first = replace(first, statement=json.dumps(statement))  # five rounds and ten spare replies make 20
+    second, third, fourth = (replace(first, uid=f"uid-{n}", name=f"{first.name}-{n}") for n in (2, 3, 4))
+    names = [{"namespace": first.namespace, "name": name} for name in (first.name, f"{first.name}-*")]
+
+    async def approve(training: assignments.Assignment) -> None:
+        def asks(status: dict) -> list[dict]:
+            return [
+                item for item in status.get("requests", ()) if item["terms"]["training"] == training.training
+            ]
+
+        (request,) = asks(await edge.read_status("EdgePolicy", "owner", asks))
+        edge.now += dt.timedelta(hours=1)
+        verdict = approvals.Verdict(
+            result="Approved", terms=request["terms"], at=edge.now, runs=2, ledger=request["ledger"]
+        )
+        verdicts.append(verdict)
+        await edge.apply("EdgePolicy", "owner", {approvals.ANNOTATION: approvals.annotation_of(verdicts)})
+
+    verdicts: list[approvals.Verdict] = []
+    await edge.declare()
+    await edge.allow(trainings=names, release={"limitsFrom": "Approval"})
+    async with edge.running():
+        edge.assign(first)
+        await approve(first)
+        assert (await edge.hear(first, "PREPARING")).remaining_replies == 20
+        await edge.start(first)
+        edge.assign(first, second)
+        assert (await edge.hear(second, "PREPARING")).HasField("remaining_replies")
+        await edge.start(second)
+        route = edge.read_route(second)
+        assert (route.approved_replies, route.allowance, route.release.arrays) == (20, 40, ("weights",))
+        edge.assign(first, second, third)
+        await edge.hear(third, "WAITING", "have left 0 replies")
+
+        approval_counts.count_message(edge.paths.gate_state, route.approval, 1)
+    async with edge.running():  # the agent restarts, and the hub renames a run that has sent one reply
+        edge.assign(first, third)
+        await edge.hear(third, "WAITING", "have left 19 replies")
+        status = await edge.read_status(
+            "EdgePolicy", "owner", lambda status: "19" in str(status.get("allowances"))
+        )
+        assert status["allowances"] == [{"project": first.training, "replies": 40, "remainingReplies": 19}]
+
+        await approve(third)
+        await edge.start(third)
+        assert edge.read_route(first).approval == route.approval != edge.read_route(third).approval
+
+        (edge.paths.gate_state / "approvals" / verdicts[-1].id).write_bytes(b"\0\0")
+        edge.assign(first, third, fourth)
+        await edge.hear(fourth, "WAITING", "lost the count")
+        shutil.rmtree(edge.paths.gate_state / "approvals")
+        await edge.hear(first, "WAITING", "lost the count")
+
+
 @pytest.mark.parametrize("rule", [{}, {"release": RELEASE}], ids=["open", "release"])
 async def test_halt_suspension_and_refusal_keep_the_state_and_deletion_removes_it(
     edge: WiredEdge, rule: dict

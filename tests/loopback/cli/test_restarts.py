@@ -103,6 +103,19 @@ def test_an_edit_starts_an_ended_training_again_and_keeps_its_log(tries: Tries) 
     assert [owner["uid"] for owner in kept["ownerReferences"]] == [after["metadata"]["uid"]]
 
 
+def test_a_training_starts_from_its_own_last_model(tries: Tries) -> None:
+    from_itself = ("--set", "spec.model.from.training=tides")
+    assert "has not ended with a model yet" in tries.apply(*from_itself, code=2)
+
+    tries.reach(ended("Completed", model=MODEL))
+    assert "starts from its model of round 2" in tries.apply(*from_itself)
+    second = tries.reach(RUNNING)
+    assert second["spec"]["model"]["from"] == {"url": MODEL["uri"], "sha256": MODEL["sha256"]}
+
+    tries.apply(*from_itself)
+    assert tries.stored() == second
+
+
 @pytest.mark.promise("hanse apply asks before it ends a training, or deletes finished rounds")
 @pytest.mark.parametrize(
     ("status", "options", "words"),

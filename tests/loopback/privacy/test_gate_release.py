@@ -16,9 +16,9 @@ import structlog.testing
 from flwr.app import Array, ConfigRecord, MetricRecord, RecordDict
 
 from edge_agent.audit import verification
-from edge_agent.gate import hold_watch, holds, routes
-from edge_agent.gate.filtering import drafts, inbox
-from federation.api.owner_rules import release
+from edge_agent.gate import hold_watch, holds, routes, shared_models
+from edge_agent.gate.filtering import drafts, inbox, message_files
+from federation.api.owner_rules import release, statements
 from federation.audit import events, files
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits
@@ -597,6 +597,56 @@ async def test_a_training_that_is_created_again_continues_the_count_of_its_appro
         assert "covers 2 replies, and earlier trainings of this name have used 2" in refusal
         await create_again("fourth", "b")
         assert not (await edge.exchange(message("fourth", MODEL), records(MODEL))).header.HasField("error")
+
+
+@pytest.mark.promise("All runs of a project together send no more replies than its owner has approved")
+async def test_a_dishonest_hub_gets_no_reply_beyond_a_projects_allowance(tmp_path: pathlib.Path) -> None:
+    """It asks each run for more than its share, calls every round the last, and creates run after run."""
+    replies = []
+    async with running(tmp_path) as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+        for run in ("first", "second", "third", "fourth"):
+            await edge.stop()
+            shutil.rmtree(routes.locate_state(edge.state, filtered_edge.NAME))  # as the agent does
+            changes = {"uid": run, "approval": "a" * 64, "approved_replies": 2, "allowance": 5}
+            published.publish(published.read()[filtered_edge.NAME].model_copy(update=changes))
+            await edge.start()
+            for number in range(3):
+                sent = message(f"{run}-{number}", MODEL, round_=3)
+                if number < 2 and len(replies) < 5:
+                    replies.append(await edge.exchange(sent, records(TRAINED, loss=1)))
+                    continue
+                await edge.hub.send(sent)
+                refused = await edge.hub.receive()
+                assert "or all runs the 5 of the owner's approval" in refused.header.error.reason
+                await edge.hub.say(received=pb.TransferReceived(transfer_id=refused.header.message_id))
+
+    assert [released.header.has_content for released in replies] == [True] * 5
+    assert sum(event.kind is events.Kind.SENT for event in audited(edge)) == 5
+
+
+async def test_the_gate_keeps_the_newest_shared_model_within_the_approved_size(
+    tmp_path: pathlib.Path,
+) -> None:
+    model = statements.SharedModel(training="heart", round=5, maximum_bytes=100_000)
+    sharing = statements.Sharing(project="lab/heart", model=model, run_config="{}")
+    async with running(tmp_path, metrics="EachRound") as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+        await edge.stop()
+        published.publish(published.read()[filtered_edge.NAME].model_copy(update={"sharing": sharing}))
+        await edge.start()
+
+        await edge.exchange(message("trained", MODEL), records(TRAINED))
+        assert shared_models.list_cards(edge.state) == {}
+        for number, arrays in enumerate((MODEL, TRAINED)):
+            await edge.exchange(message(f"m{number}", arrays, "evaluate", round_=3), records({}, loss=number))
+        await edge.hub.send(message("large", {"w": np.zeros(20_000)}, "evaluate"))
+        assert "the owner has approved 100,000" in (await edge.hub.receive()).header.error.reason
+
+    (card,) = shared_models.list_cards(edge.state).values()
+    assert (card["round"], card["metrics"][0]["values"]) == (5, {"loss": 1})
+    (stored,) = edge.state.glob("shared-models/lab.heart/message")
+    assert message_files.read(stored).header.message_id == "m1"
 
 
 async def test_the_route_of_an_evaluation_gives_the_app_no_other_message(tmp_path: pathlib.Path) -> None:

@@ -39,7 +39,19 @@ def project(simulated: Path) -> Path:
 
 
 def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Path) -> None:
-    type_command(project.parent, "handout", project, "a", "b", "c", "d", "--masks", "--purpose", "Wear")
+    type_command(
+        project.parent,
+        "handout",
+        project,
+        "a",
+        "b",
+        "c",
+        "d",
+        "--masks",
+        "--purpose",
+        "Wear",
+        "--fixed-limits",
+    )
 
     text = (project / "handout/owners/b.yaml").read_text()
     data, policy = (document["spec"] for document in yaml.safe_load_all(text))
@@ -57,6 +69,7 @@ def test_each_owner_gets_the_columns_a_tight_rule_and_four_commands(project: Pat
     assert (training["purpose"], training["clusters"]["minimum"]) == ("Wear", 4)
     selector = meta.LabelSelector.model_validate(training["clusters"]["selector"])
     assert [name for name in "abcde" if selector.matches({meta.CLUSTER_LABEL: name})] == list("abcd")
+    (project / "handout/options.json").unlink()  # as in a handout of 0.13.0
     assert "exists already" in type_command(project.parent, "handout", project, status=2)
 
 

@@ -67,7 +67,7 @@ def handed_out(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, dict]:
     place = tmp_path_factory.mktemp("everything")
     project = EVERYTHING.write(place)
     first = simulate(place, project, "--keep", "first")
-    type_command(place, "handout", project, "--purpose", "Parts", "--run", first["results"])
+    type_command(place, "handout", project, "--purpose", "Parts", "--run", first["results"], "--fixed-limits")
     return project, first
 
 
@@ -149,3 +149,31 @@ def test_peers_of_the_last_release_accept_a_handout_without_its_new_fields(
 
     program = "import pathlib, federation.api.manifests as m; m.load_file(pathlib.Path('both.yaml'))"
     subprocess.run([sys.executable, "-c", program], cwd=previous, check=True)
+
+
+def test_a_handout_runs_again_and_says_who_needs_a_file(handed_out, project: Path) -> None:
+    def write(*words: str, status: int = 0) -> str:
+        command = ("handout", project, "--run", handed_out[1]["results"], *words)
+        return " ".join(type_command(project.parent, *command, status=status).split())
+
+    (project / "handout/training.yaml").write_text("edited")
+    assert "pass --vary ''" in write("--vary", "lr=0..1", status=2)
+    assert "north, south, west their new file" in write("--no-fixed-limits")
+    assert (project / "handout/.previous/training.yaml").read_text() == "edited"
+    assert "nothing, because no owner needs a new file" in write("--vary", "lr=0..1")
+    printed = write("north", "south", "west", "east")
+
+    assert "--cluster east" in printed and "--cluster north" not in printed
+    spec = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]
+    assert (spec["purpose"], spec["app"]["runConfig"], spec["clusters"]["minimum"]) == (
+        "Parts",
+        {"lr": 0.5},
+        4,
+    )
+    assert spec["statement"]["ranges"] == [{"name": "lr", "minimum": "0", "maximum": "1"}]
+    _, policy = yaml.safe_load_all((project / "handout/owners/east.yaml").read_text())
+    (rule,) = policy["spec"]["rules"]
+    assert ([name["name"] for name in rule["trainings"]], rule["release"]) == (
+        ["parts", "parts-*"],
+        {"limitsFrom": "Approval"},
+    )

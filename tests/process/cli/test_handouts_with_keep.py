@@ -32,7 +32,9 @@ def test_with_secure_aggregation_only_the_kept_metric_leaves_in_each_round(
     project = shutil.copytree(handout.parent, tmp_path / "scans", ignore=shutil.ignore_patterns("handout"))
     (run,) = handout.parent.parent.glob("hanse-runs/scans-*")
 
-    printed = type_command(tmp_path, "handout", project, "--masks", "--purpose", "Segmentation", "--run", run)
+    printed = type_command(
+        tmp_path, "handout", project, "--masks", "--fixed-limits", "--purpose", "Segmentation", "--run", run
+    )
 
     _, policy = yaml.safe_load_all((project / "handout/owners/bern.yaml").read_text())
     terms = policy["spec"]["rules"][0]["release"]

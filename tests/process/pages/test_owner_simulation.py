@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import re
 import shutil
@@ -11,8 +12,12 @@ from pathlib import Path
 import pytest
 from playwright.async_api import expect
 
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.edge import simulated_edges
+from hanse.edge.reviews import approvals
 from tests.fakes import browser, owner_page
-from tests.process import federations
+from tests.process import federations, running
 from tests.process.conftest import Starter
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -54,7 +59,7 @@ async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) 
             assert await asyncio.to_thread(run.wait) == 0, run.diagnostics()
             await expect(page.locator("#problems")).to_contain_text("shows what was known before")
 
-        (results,) = (run.place / "hanse-runs").iterdir()
+        (results,) = (run.place / "hanse-runs").glob("[!.]*")
         later = start("ui", results, "--edge", "edge-2", "--no-browser", "-o", "json")
         await asyncio.to_thread(later.until, lambda: later.stdout.endswith("\n"), "the address")
         async with owner_page.opened(chromium, json.loads(later.stdout)["address"]) as page:
@@ -78,3 +83,41 @@ async def test_a_simulation_waits_for_its_owner(tmp_path: Path, start: Starter) 
             await expect(page.locator(".tiles")).to_contain_text("Missing")
             await expect(page.locator("#left")).to_contain_text("not known, because the audit log is missing")
             assert not re.search("0 B|No message|stopped no reply", await page.inner_text("main"))
+
+
+async def test_the_review_of_a_corrected_app_shows_the_rejection_in_an_earlier_run(
+    tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    (runs := tmp_path / "hanse-runs").mkdir()
+    scenario = federations.SimulationFiles(federations.honest(2)).write(tmp_path / "scenario")
+
+    async def rehearse(number: int) -> tuple[running.Run, simulated_edges.Simulated, approvals.Review]:
+        earlier = {*runs.iterdir()}
+        (place := tmp_path / f"try-{number}").mkdir()
+        (place / runs.name).symlink_to(runs)
+        run = running.Run(place, "simulate", scenario, "--as-owner", "edge-2")
+        request.addfinalizer(run.end)
+        await asyncio.to_thread(
+            run.until, lambda: "approval of the owner of edge-2" in run.stdout, "the wait"
+        )
+        edge = simulated_edges.Simulated(Session(), ({*runs.iterdir()} - earlier).pop(), "edge-2")
+        while True:
+            with contextlib.suppress(Refused):
+                (review,) = await approvals.reviews(edge, "lab/tiny")
+                if review.app is not None:
+                    return run, edge, review
+            await asyncio.sleep(0.1)
+
+    run, edge, first = await rehearse(0)
+    await approvals.reject(edge, [first], "It reads a name.")
+    assert await asyncio.to_thread(run.wait) == 1
+    assert "It reads a name." in run.stdout + run.stderr
+    assert await edge.app(first.request.terms.app_digest) == first.app
+
+    file = next((scenario / "app").rglob("client_app.py"))
+    file.write_text(file.read_text() + "# corrected\n")
+    run, edge, second = await rehearse(1)
+    assert second.answer().summary[0] == "You have rejected an earlier version: It reads a name."
+    assert "+# corrected" in second.difference
+    await approvals.approve(edge, [second])
+    assert await asyncio.to_thread(run.wait) == 0, run.diagnostics()

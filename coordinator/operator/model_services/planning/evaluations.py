@@ -19,6 +19,19 @@ from federation.api.fields import queues
 from federation.api.statuses import kept_models
 
 _STRATEGY_PARAMETERS = ("arrayrecord-key", "configrecord-key", "weighted-by-key")
+_STORE_FIELDS = ("store", "endpoint", "credentials")
+_KEPT_FIELDS = (
+    "app",
+    "signatures",
+    "statement",
+    "client",
+    "server",
+    "dataset",
+    "communication",
+    "privacy",
+    "confidential",
+    "purpose",
+)
 _NO_WEIGHTS = {"initial-arrays": "flwr.app:ArrayRecord", f"evaluate-config.{kept_models.USE_STORED}": True}
 """The strategy parameters for an empty model, in place of which a client evaluates its stored copy."""
 
@@ -102,20 +115,9 @@ def training(
     others: all other clusters of the federation.
     with_weights: False if the clusters have stored the model.
     """
-    metadata, spec = owner["metadata"], copy.deepcopy(dict(trained["spec"]))
+    metadata, spec = owner["metadata"], derive_spec(trained["spec"])
     digest = hashlib.sha256(f"{metadata['uid']}/{moment}/{with_weights}".encode()).hexdigest()[:5]
-    spec["app"]["source"].get("image", {}).pop("serverApp", None)
-    parameters = (spec.get("strategy") or {}).get("parameters") or {}
-    shared_parameters = {
-        name: value
-        for name, value in parameters.items()
-        if name in _STRATEGY_PARAMETERS or name.startswith("evaluate-config.")
-    }
-    output = {
-        name: value
-        for name, value in (spec.get("model") or {}).items()
-        if name in ("store", "endpoint", "credentials")
-    }
+    output = spec["model"]
     if model.endpoint:
         output["endpoint"] = model.endpoint
     if model.secret_name:
@@ -123,11 +125,10 @@ def training(
     if with_weights:
         output["from"] = {"url": model.uri, "sha256": sha256}
     else:
-        shared_parameters |= _NO_WEIGHTS
+        spec["strategy"]["parameters"] |= _NO_WEIGHTS
     selector = _only(selector, clusters, others)
     minimum = min(minimum, len(_filter_by_name(selector, clusters)))
     spec["dataset"] = model.dataset or spec["dataset"]
-    needed = ("app", "signatures", "client", "server", "dataset", "communication", "privacy", "confidential")
     creator = (trained["metadata"].get("annotations") or {}).get(training_api.CREATOR_ANNOTATION)
     about = {"service": metadata["name"], "training": model.training, "version": model.version}
     return {
@@ -154,14 +155,26 @@ def training(
                 }
             ],
         },
-        "spec": {
-            **{name: spec[name] for name in (*needed, "purpose") if name in spec},
-            "strategy": {"name": training_api.EVALUATION, "rounds": 1, "parameters": shared_parameters},
-            "clusters": {"selector": selector.manifest(), "minimum": minimum},
-            "round": {
-                "deadlineSeconds": (spec.get("round") or {}).get("deadlineSeconds", 600),
-                "minimumFraction": "0",
-            },
-            "model": {**output, "keepRounds": 1},
+        "spec": spec | {"clusters": {"selector": selector.manifest(), "minimum": minimum}},
+    }
+
+
+def derive_spec(trained: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the spec that evaluates a model with its training's app, without the model and clusters."""
+    spec = copy.deepcopy(dict(trained))
+    spec["app"]["source"].get("image", {}).pop("serverApp", None)
+    parameters = {
+        name: value
+        for name, value in ((spec.get("strategy") or {}).get("parameters") or {}).items()
+        if name in _STRATEGY_PARAMETERS or name.startswith("evaluate-config.")
+    }
+    output = {name: value for name, value in (spec.get("model") or {}).items() if name in _STORE_FIELDS}
+    return {
+        **{name: spec[name] for name in _KEPT_FIELDS if name in spec},
+        "strategy": {"name": training_api.EVALUATION, "rounds": 1, "parameters": parameters},
+        "round": {
+            "deadlineSeconds": (spec.get("round") or {}).get("deadlineSeconds", 600),
+            "minimumFraction": "0",
         },
+        "model": {**output, "keepRounds": 1},
     }

@@ -35,6 +35,12 @@ def test_the_model_of_an_earlier_training() -> None:
         assert (resolved.url, resolved.sha256, resolved.training) == (MODEL["uri"], MODEL["sha256"], "base")
 
 
+def test_a_retraining_starts_from_the_model_of_its_last_run() -> None:
+    training = starting_from({"training": "next"}, {"model": MODEL, "earlierModel": MODEL})
+    resolved = prerequisites.with_first_model(training, earlier("Pending", model=MODEL), started=False)
+    assert (resolved.app, resolved.first_model.url) == (APP, MODEL["uri"])
+
+
 @pytest.mark.parametrize(
     ("name", "resource", "message"),
     [

@@ -206,6 +206,7 @@ PROGRAMS_OF_THE_AGENTS_IMAGE = (
     "edge_agent.client.network_check",
     "edge_agent.gate.archived_lines",
     "edge_agent.gate.key_replacement",
+    "edge_agent.gate.shared_models",
     "federation.audit.__main__",
     "federation.trust.pinning",  # for `hanse doctor`
 )
