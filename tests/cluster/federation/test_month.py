@@ -189,7 +189,7 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
     clusters.until("month", lambda status: waiting in str(status.get("conditions")), "lab")
     assert "enough for 10 runs" in month.approve(*both)
     assert clusters.ended("month", "lab")["phase"] == "Failed"
-    assert "could not convert string to float: '<5'" in month.shells[MACHINE].type("hanse logs lab/month")
+    assert "could not convert string to float: '<5'" in month.shells[MACHINE].type("hanse logs month -n lab")
     month.edit("tiny.py", "for cell in cells]", "for cell in cells if cell[0] != '<']")
     month.apply()
     assert "if cell[0] != '<'" in month.approve(*both)
@@ -217,9 +217,9 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
     table = month.type(sweep)
     assert re.findall(r"(?m)^(0\.\d) +([\d.]+) .*Completed", table)[-1] == ("0.2", "12")
     assert len(clusters.get(HUB, "ft", "lab")) == 1 + 4
-    too_much = "hanse apply month/handout --sweep lr=0.1,0.3,0.5,0.7,0.9,2.0"
+    too_much = "hanse apply month/handout --sweep lr=0.5,2.0 --set spec.app.runConfig.num-server-rounds=30"
     said = " ".join(month.type(f"! {too_much} </dev/null 2>&1").split())
-    assert "does not cover all values of lr" in said and "need 12 replies" in said and f"{EARLY} (10)" in said
+    assert "does not cover all values of lr" in said and "need 120 replies" in said and f"{EARLY} (100)" in said
     assert len(clusters.get(HUB, "ft", "lab")) == 1 + 4
 
     month.apply("--set spec.app.runConfig.num-server-rounds=2")
