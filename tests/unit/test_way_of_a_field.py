@@ -26,6 +26,7 @@ OF_THE_AGENT = {
     "signatures": "the policy",
     "purpose": "the policy",
     "creator": "the policy",
+    "statement": "the policy",
     "kept_metric": "the report of what a rule takes away",
     "round_seconds": "the report of what a rule takes away",
     "on_hold": "the lifecycle",
