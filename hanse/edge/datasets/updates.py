@@ -1,7 +1,7 @@
 """Takes a handout's new file into a dataset and a rule that an earlier file has made. Pure.
 
 An offered dataset has the earlier file's proposal in an annotation. Whatever differs from it is the owner's
-choice and stays. The rest follows the new file, except for `privacy`, which no file ever changes.
+choice and stays. The rest follows the new file, but no file changes `privacy` or removes an egress policy.
 """
 
 from __future__ import annotations
@@ -72,7 +72,8 @@ def plan(current: tuple[Object, Object], proposed: str, chosen: Mapping[str, Any
     if earlier is None:
         earlier = _guess_earlier(current, new_data, new_rules)
         notes.append(
-            "the edge has no record of the earlier file, so check whether you had set any of this yourself"
+            "the edge has no record of the earlier file, so it cannot tell whether you had lowered a limit "
+            "or removed a column that this changes; if you had, set that again"
         )
     old_data, old_rules = json.loads(earlier)
 
@@ -81,7 +82,15 @@ def plan(current: tuple[Object, Object], proposed: str, chosen: Mapping[str, Any
         spec[field] = {**spec.get(field, {}), **value}
     rules = _merge_rules(old_rules, owners_policy["spec"]["rules"], new_rules, notes)
 
-    annotations = {**(data["metadata"].get("annotations") or {}), ANNOTATION: proposed}
+    owners_data = {field: value for field, value in data["spec"].items() if field not in _NOT_FROM_FILES}
+    owners_data |= {field: spec[field] for field in chosen.keys() - {*_NOT_FROM_FILES}}
+    by_name = (
+        {rule["name"]: rule for rule in each}
+        for each in (old_rules, owners_policy["spec"]["rules"], new_rules)
+    )
+    remembered = [_remember(old_data, owners_data, new_data), list((_remember(*by_name) or {}).values())]
+    text = json.dumps(remembered, separators=(",", ":"))
+    annotations = {**(data["metadata"].get("annotations") or {}), ANNOTATION: text}
     documents = (
         {**data, "metadata": {**data["metadata"], "annotations": annotations}, "spec": spec},
         {**owners_policy, "spec": {**owners_policy["spec"], "rules": rules}},
@@ -121,14 +130,18 @@ def _guess_earlier(current: tuple[Object, Object], new_data: Object, new_rules: 
         if (allowed := data.get("columns", {}).get("allow"))
         else new_data
     )
-    limits = {"arrays", "maximumArrayBytes", "maximumReplies", "metrics", "metricNames", "eachRoundMetrics"}
+    limits = {"arrays", "maximumArrayBytes", "maximumReplies", "metricNames", "eachRoundMetrics"}
     old_rules = []
     for rule in rules:
         if new := next((new for new in new_rules if new["name"] == rule["name"]), None):
             old = {key: value for key, value in new.items() if key not in ("trainings", "release")}
             old |= {key: rule[key] for key in ("trainings", "release") if key in rule}
             if "release" in old:
-                old["release"] = {key: value for key, value in old["release"].items() if key in limits}
+                old["release"] = {
+                    key: value
+                    for key, value in old["release"].items()
+                    if key in limits or (key, value) == ("metrics", "EachRound")
+                }
             old_rules.append(old)
     return json.dumps([old_data, old_rules])
 
@@ -172,6 +185,9 @@ def _merge_spec(old: Object, current: Object, new: Object, title: str, notes: li
     if new.get("privacy") != old.get("privacy"):
         notes.append(f"the file proposes another privacy for {title}, which only you can change")
     fixed = {field: current[field] for field in ("privacy", *_NOT_FROM_FILES) if field in current}
+    if "release" in current and "release" not in new:
+        notes.append(f"the file has no egress policy for {title}; yours stays, unless you remove it yourself")
+        fixed["release"] = current["release"]
     old, new = ({field: value for field, value in spec.items() if field != "privacy"} for spec in (old, new))
     merged: Object = _merge(old, current, new, title, notes)
     return merged | fixed
@@ -190,10 +206,29 @@ def _merge(old: Any, current: Any, new: Any, path: str, notes: list[str]) -> Any
             for key in current | new
         }
         return {key: value for key, value in values.items() if value is not None}
-    if all(isinstance(value, list) for value in (old, current, new)) and all(
-        isinstance(item, str) for item in current
-    ):
-        kept = [item for item in current if item in new or item not in old]
-        return kept + [item for item in new if item not in old and item not in current]
+    if _are_names(old, current, new):
+        added = [item for item in new if item not in old and item not in current]
+        if not any("*" in item for item in added):  # a pattern could bring back what the owner has removed
+            return [item for item in current if item in new or item not in old] + added
     notes.append(f"your own value stays in {path}")
     return current
+
+
+def _are_names(*values: Any) -> bool:
+    return all(isinstance(value, list) and all(isinstance(item, str) for item in value) for value in values)
+
+
+def _remember(old: Any, current: Any, new: Any) -> Any:
+    """Return the next record. Where the owner has chosen, it must differ from their choice, even if a file
+    happens to agree with them for now.
+    """
+    if current == old:
+        return new
+    if isinstance(current, dict) and all(isinstance(value or {}, dict) for value in (old, new)):
+        old, new = old or {}, new or {}
+        values = {key: _remember(old.get(key), current.get(key), new.get(key)) for key in old | new}
+        return {key: value for key, value in values.items() if value is not None}
+    if _are_names(old, current, new):
+        removed = [item for item in old if item not in current and item not in new]
+        return [item for item in new if item in old or item not in current] + removed
+    return old

@@ -478,16 +478,21 @@ def list_unaffected(verdicts: _Verdicts, training: str) -> list[approvals.Verdic
     The approvals of the training's project all go, because an earlier one would otherwise hold again. They
     stay only if the training has nothing but rejections, whose removal then ends their suspension.
     """
-    results = {verdict.result for verdict in verdicts if verdict.terms.training == training}
+    own = [verdict for verdict in verdicts if verdict.terms.training == training]
+    projects = {verdict.terms.project for verdict in own if verdict.result is approvals.Result.APPROVED}
+    if not own:  # it has run under the approval of another name
+        named = {verdict.terms.project or "" for verdict in verdicts}
+        projects = {
+            max((name for name in named if approvals.is_in_project(training, name)), key=len, default="")
+        }
     return [
         verdict
         for verdict in verdicts
-        if verdict.terms.training != training
+        if verdict not in own
         and not (
-            results != {approvals.Result.REJECTED}
-            and verdict.result is approvals.Result.APPROVED
-            and verdict.terms.project is not None
-            and approvals.is_in_project(training, verdict.terms.project)
+            verdict.result is approvals.Result.APPROVED
+            and verdict.terms.project
+            and verdict.terms.project in projects
         )
     ]
 
@@ -513,7 +518,13 @@ async def _record(
             # Its time tells a verdict from those before, and gives an approval a count of its own.
             at = max([_now(), *(verdict.at + dt.timedelta(seconds=1) for verdict in related)])
             verdict = approvals.Verdict(terms=request.terms, at=at, **fields)
-            replaced = [other for other in related if other.terms == request.terms]
+            # Without a project's latest approval, the one before it would hold again.
+            replaced = [
+                other
+                for other in related
+                if other.terms == request.terms
+                and (not other.terms.project or other.result is verdict.result)
+            ]
             if request.terms.project and verdict.result is approvals.Result.APPROVED:
                 verdict = verdict.model_copy(update={"runs": runs or request.runs, "ledger": request.ledger})
                 replaced = [other for other in related if other.result is verdict.result][

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from pathlib import Path
 
 from edge_agent.policy import ceilings, private_data
 from federation.api import policy, sentences
@@ -27,15 +26,21 @@ _MASKED_STUDY = (
 
 
 def list_notes(
-    simulation: Simulation, statement: statements.Statement | None, proposal: proposals.Proposal, target: Path
+    simulation: Simulation, statement: statements.Statement | None, proposal: proposals.Proposal
 ) -> Iterator[str]:
-    """Yield a note for each difference. proposal: that of any owner. target: the handout's directory."""
+    """Yield a note for each difference. proposal: that of any owner."""
     protection = simulation.card.get("protection") or {}
     was_masked = protection.get("masks")
     if was_masked and not proposal.demands_masks:
         yield (
             "the simulation had secure aggregation, and these files do not require it, so an edge with few "
-            f"people may refuse; to require it, remove {target} and add --masks"
+            "people may refuse; to require it, add --masks"
+        )
+    first_model = simulation.plan.training.spec.model.first
+    if first_model is not None and (first_model.url or "").startswith("file://"):
+        yield (
+            "a hub cannot read the file in spec.model.from.url; copy it to your team's store, and pass that "
+            "URL to `hanse apply --set spec.model.from.url=URL`"
         )
     if protection.get("noise_at") and not simulation.is_private:
         yield "the simulation had private datasets, and these files have none; set spec.privacy in site.yaml"
@@ -67,6 +72,17 @@ def list_notes(
     )
     withheld = rule_losses.list_withheld_metrics(needs, terms)
     yield from rule_losses.describe(rule_losses.find(needs, terms), needs, withheld)
+    if terms.integer_metrics:
+        yield (
+            f"{sentences.listed(terms.integer_metrics, 3)} had only integer values, so the gate stops a "
+            "reply in which one has a fraction; if that can happen, always report it as a float, and "
+            "simulate again"
+        )
+    if statement.ranges or statement.choices:
+        yield (
+            "the gate stops a run whose varied settings make the model larger or need more replies than the "
+            "simulation, so simulate the most demanding values"
+        )
     if terms.integer_metrics and has_fixed_limits:
         yield (
             f"release.integerMetrics keeps {sentences.listed(terms.integer_metrics, 3)} as integers; an edge "

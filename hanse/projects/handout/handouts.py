@@ -198,7 +198,7 @@ def write(
     for note in (
         *notes,
         *_check_overrides(plan, clusters),
-        *differences.list_notes(simulation, statement, by_cluster[clusters[0]], target),
+        *differences.list_notes(simulation, statement, by_cluster[clusters[0]]),
     ):
         session.note(note)
     return by_cluster

@@ -121,7 +121,7 @@ def find(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
         if not closest and earlier_runs.read_report(run).training == plan.title:
             closest = f"the latest simulation, {run.name}, {obstacle}"
     if closest:
-        raise Refused(f"no handout was written, because {closest}{_advise(plan)}")
+        raise Refused(f"no handout was written, because {closest}{_advise(plan, closest)}")
     raise Refused(
         f"no handout was written, because {earlier_runs.RUNS} has no simulation of {plan.title}; run `hanse "
         f"simulate {plan.directory}` first, or pass its results with --run"
@@ -131,7 +131,7 @@ def find(plan: scenario.Scenario, runs: Sequence[Path]) -> Path:
 def check(plan: scenario.Scenario, run: Path) -> Path:
     """Return a run that the user has chosen, or raise Refused with what differs from the project."""
     if obstacle := _find_obstacle(run, scenario.configuration(plan)):
-        raise Refused(f"no handout was written, because {run} {obstacle}{_advise(plan)}")
+        raise Refused(f"no handout was written, because {run} {obstacle}{_advise(plan, obstacle)}")
     return run
 
 
@@ -146,7 +146,9 @@ def read_forms(plan: scenario.Scenario, run: Path) -> forms.Record:
     return record
 
 
-def _advise(plan: scenario.Scenario) -> str:
+def _advise(plan: scenario.Scenario, obstacle: str) -> str:
+    if obstacle.endswith(_NO_MODEL):
+        return ""
     return f". Run `hanse simulate {plan.directory}` with exactly the project that you want to hand out"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import decimal
+import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
@@ -11,6 +12,7 @@ from federation.api.owner_rules import settings, statements
 from hanse.common.session.errors import Refused
 
 _SHOWN_CHARACTERS = 80
+_ROUNDS = re.compile(r"(?i)((n|num|number|total|max|server|global|fl)[-_.]?)*rounds")
 
 
 def parse(texts: Sequence[str], run_config: Mapping[str, Any]) -> dict[str, Any]:
@@ -31,6 +33,11 @@ def parse(texts: Sequence[str], run_config: Mapping[str, Any]) -> dict[str, Any]
         if name not in run_config:
             raise Refused(
                 f"{option}: the app has no such setting; choose from {sentences.listed(sorted(run_config))}"
+            )
+        if _ROUNDS.fullmatch(name):
+            raise Refused(
+                f"{option}: edges plan the replies of a run by num-server-rounds, so more rounds under "
+                "another name would be stopped halfway; rename the setting, and omit this option"
             )
         if name in ranges or name in choices:
             raise Refused(f"{option}: that setting is varied twice; pass it once")

@@ -295,6 +295,13 @@ def test_a_withdrawal_revives_no_earlier_approval_and_lifts_a_rejection() -> Non
     assert unaffected([APPROVAL, newer, rejection], "lab/heart-3") == [APPROVAL, newer]
     assert unaffected([APPROVAL], "lab/hearts") == [APPROVAL]
 
+    terms = APPROVAL.terms.model_copy(
+        update={"training": "lab/heart-failure", "project": "lab/heart-failure"}
+    )
+    other_project = APPROVAL.model_copy(update={"terms": terms})
+    for training in ("lab/heart-failure", "lab/heart-failure-2"):
+        assert unaffected([APPROVAL, other_project], training) == [APPROVAL]
+
 
 def test_the_review_has_the_totals_the_varied_settings_and_what_has_changed() -> None:
     asked = review(run(needs={"metricNames": ["auc", "loss", "f1"], "arrayBytes": 800}))

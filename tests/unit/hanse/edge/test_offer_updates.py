@@ -99,3 +99,28 @@ def test_the_manifests_for_a_repository_have_no_decisions_of_the_owner() -> None
     assert "approvals" not in json.dumps(updates.strip(policy)) and updates.strip(data) == data
     policy["metadata"]["managedFields"] = [{"manager": "kustomize-controller"}]
     assert updates.is_managed(policy)
+
+
+def test_an_owners_choice_outlasts_a_file_that_agrees_with_it() -> None:
+    data, policy = current = offer(propose(["age", "crp"]))
+    data["spec"]["columns"]["allow"] = ["crp"]
+    policy["spec"]["rules"][0]["release"] |= {"arrays": ["a"], "maximumArrayBytes": "4"}
+    agreeing = propose(["crp"], FIXED | {"arrays": ["a"], "maximumArrayBytes": "4"})
+
+    current = take(current, agreeing)[2].documents
+    spec, (rule,), _ = take(current, propose(["age", "bmi", "crp"], FIXED | {"arrays": ["*"]}))
+
+    assert spec["columns"]["allow"] == ["crp", "bmi"]
+    assert (rule["release"]["arrays"], rule["release"]["maximumArrayBytes"]) == (["a"], "4")
+
+
+def test_no_file_removes_an_egress_policy() -> None:
+    documents = propose(["age"])
+    del documents[1]["spec"]["rules"][0]["release"]
+    _, (rule,), update = take(offer(propose(["age"], APPROVED)), documents)
+    assert rule["release"] == APPROVED and "yours stays" in update.notes[0]
+
+
+def test_without_a_record_the_owners_limit_on_metrics_stays() -> None:
+    current = offer(propose(["age"], FIXED | {"metrics": "Never"}), has_record=False)
+    assert take(current, propose(["age"], APPROVED))[1][0]["release"] == APPROVED | {"metrics": "Never"}

@@ -33,3 +33,9 @@ def test_a_range_has_decimal_bounds(text: str) -> None:
 def test_a_mistake_gets_its_cause(texts: list[str], words: str) -> None:
     with pytest.raises(Refused, match=words):
         varied_settings.parse(texts, SETTINGS)
+
+
+def test_rounds_under_another_name_are_refused() -> None:
+    with pytest.raises(Refused, match="rename the setting"):
+        varied_settings.parse(["num-rounds=1..30"], {"num-rounds": 2})
+    assert varied_settings.parse(["warmup-rounds=1..3"], {"warmup-rounds": 2})["ranges"]
