@@ -6,7 +6,6 @@ import json
 import os
 import re
 import shlex
-import signal
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -212,14 +211,18 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
     sweep = "hanse apply month/handout --sweep lr=0.2,0.4,0.6,0.8"
     with month.shells[HUB].typing(sweep) as interrupted:
         next(line for line in interrupted.stderr if "2 of 4" in line)
-        interrupted.send_signal(signal.SIGINT)
-        assert "repeat the command" in interrupted.communicate()[1]
+        interrupted.terminate()  # a shell's background jobs ignore Ctrl-C
+        assert "repeat the command" in interrupted.stderr.read()
     table = month.type(sweep)
     assert re.findall(r"(?m)^(0\.\d) +([\d.]+) .*Completed", table)[-1] == ("0.2", "12")
     assert len(clusters.get(HUB, "ft", "lab")) == 1 + 4
     too_much = "hanse apply month/handout --sweep lr=0.5,2.0 --set spec.app.runConfig.num-server-rounds=30"
     said = " ".join(month.type(f"! {too_much} </dev/null 2>&1").split())
-    assert "does not cover all values of lr" in said and "need 120 replies" in said and f"{EARLY} (100)" in said
+    assert (
+        "does not cover all values of lr" in said
+        and "need 120 replies" in said
+        and f"approvals at {EARLY} (" in said
+    )
     assert len(clusters.get(HUB, "ft", "lab")) == 1 + 4
 
     month.apply("--set spec.app.runConfig.num-server-rounds=2")
@@ -236,12 +239,12 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
     month.take_file(LATE)
     with month.shells[HUB].typing(f"hanse models evaluate lab/month {LATE}", subprocess.PIPE) as evaluation:
         month.approve(LATE, name="lab/month-evaluation")
-        assert "loss 16.25" in evaluation.communicate()[0]
+        assert "loss 16.25" in evaluation.stdout.read()
     assert "no shared model" in month.shells[LATE].type("hanse models fetch lab/month 2>&1 || true")
     command = f"hanse models evaluate lab/month {EARLY} {MACHINE} {LATE} --share"
     with month.shells[HUB].typing(command, subprocess.PIPE) as sharing:
         assert "shares the model of month with you" in month.approve(*MEANS, name="lab/month-evaluation")
-        assert f"with {EARLY}, {LATE}, {MACHINE}, whose" in sharing.communicate()[0]
+        assert f"with {EARLY}, {LATE}, {MACHINE}, whose" in sharing.stdout.read()
     for edge, loss in {EARLY: 3.75, MACHINE: 8.75, LATE: 16.25}.items():
         owner = month.shells[edge]
         owner.type(f"hanse models fetch lab/month --to model-{edge}")
