@@ -11,7 +11,6 @@ import asyncio
 import contextlib
 import os
 import pathlib
-import signal
 import sys
 from collections.abc import Sequence
 
@@ -22,7 +21,7 @@ from federation.flower import compatibility
 from federation.models import personal_state, stored_models
 from federation.runtime import interface
 from federation.serving import client_certificates, predictors, server, server_objects, steps, stopping
-from federation.system import hardening, parent_death, scratch, tasks
+from federation.system import fork_signals, hardening, parent_death, scratch, tasks
 from federation.telemetry import logs
 from federation.wire.network import addresses
 
@@ -65,7 +64,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         try:
             model = _open(options, place / "app")
             serving = server.ModelServer(model, chain=steps.Chain(options.before, options.after))
-            asyncio.run(_serve(serving, options.listen, options.tls, options.drain_seconds))
+            with fork_signals.reset_in_forks(stopping.SIGNALS):
+                asyncio.run(_serve(serving, options.listen, options.tls, options.drain_seconds))
         except _FAULTS as error:
             _log.error("model not served", error=str(error))
             with contextlib.suppress(OSError):
@@ -133,7 +133,7 @@ async def _serve(
     def stop() -> None:
         (again if stop_requested.is_set() else stop_requested).set()
 
-    for number in (signal.SIGTERM, signal.SIGINT):
+    for number in stopping.SIGNALS:
         loop.add_signal_handler(number, stop)
     renewal: asyncio.Task[None] | None = None
     try:

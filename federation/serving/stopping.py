@@ -1,8 +1,11 @@
-"""How long a server of a model takes to stop. Whoever starts one in a pod needs these times."""
+"""What stops a model's server, and how long that takes. Whoever starts one in a pod needs these times."""
 
 from __future__ import annotations
 
+import signal
 from typing import Final
+
+SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
 
 DRAIN_SECONDS: Final = 5.0
 """How long a stopping server still accepts requests. Until then all nodes of a cluster know that it stops."""

@@ -12,6 +12,7 @@ from typing import Annotated, BinaryIO
 
 import typer
 
+from federation.system import fork_signals
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models
 from hanse.common import row_copies
@@ -143,4 +144,5 @@ def _interrupted_by_signals() -> Iterator[None]:
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT):
             if signal.getsignal(number) is signal.SIG_DFL:
                 undo.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
+                undo.enter_context(fork_signals.reset_in_forks([number]))
         yield

@@ -10,7 +10,8 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from federation.api.text import untrusted_text
-from federation.system import parent_death
+from federation.serving import stopping
+from federation.system import fork_signals, parent_death
 from hanse.cli.common import options, output
 from hanse.cli.model import local_models, stop_deadline
 from hanse.common.api_server import kube_api
@@ -81,7 +82,10 @@ def serve(
     if kserve:
         _show_inference_service(session, run, in_namespace, hub_namespace, form)
         return
-    with local_models.loaded(session, run, in_namespace, hub_namespace, app, edge) as model:
+    with (
+        local_models.loaded(session, run, in_namespace, hub_namespace, app, edge) as model,
+        fork_signals.reset_in_forks(stopping.SIGNALS),
+    ):
         serving = asyncio.run(_until_interrupted(model, address, port, form))
     if serving.is_predicting:
         parent_death.leave(0)
@@ -117,7 +121,7 @@ async def _until_interrupted(
             serving.abandon_predictions()
         asked_to_stop.set()
 
-    for number in stop_deadline.SIGNALS:
+    for number in stopping.SIGNALS:
         asyncio.get_running_loop().add_signal_handler(number, on_signal)
     try:
         url = f"http://{await _listen(serving, host, port)}"

@@ -13,7 +13,7 @@ import subprocess
 from collections.abc import Iterator
 from typing import Final
 
-SIGNALS: Final = (signal.SIGINT, signal.SIGTERM)
+from federation.serving import stopping
 
 _SHELL: Final = """
 read -r line || exit
@@ -26,7 +26,7 @@ kill 0
 
 @contextlib.contextmanager
 def enforced(seconds: float) -> Iterator[None]:
-    """Enforce the deadline within a block. Set the handlers of SIGNALS first; they still run."""
+    """Enforce the deadline within a block. Set the handlers of the signals first; they still run."""
     command = ["/bin/sh", "-c", _SHELL, "hanse-deadline", f"{seconds:.0f}", str(os.getpid())]
     with subprocess.Popen(
         command,
@@ -36,11 +36,11 @@ def enforced(seconds: float) -> Iterator[None]:
         start_new_session=True,
     ) as shell:
         assert shell.stdin is not None
-        for number in SIGNALS:
+        for number in stopping.SIGNALS:
             faulthandler.register(number, shell.stdin, all_threads=False, chain=True)
         try:
             yield
         finally:
-            for number in SIGNALS:
+            for number in stopping.SIGNALS:
                 faulthandler.unregister(number)
             os.killpg(shell.pid, signal.SIGKILL)  # a fork of this process may keep the pipe open

@@ -6,6 +6,7 @@ import signal
 import socket
 import subprocess
 import sys
+import urllib.request
 from pathlib import Path
 
 import numpy as np
@@ -17,7 +18,7 @@ from tests.process import conftest, federations, running
 pytestmark = [pytest.mark.process, pytest.mark.slow, pytest.mark.linux]
 
 PREDICTOR = """
-import ctypes, os, signal, threading
+import ctypes, multiprocessing, os, signal, threading
 
 class Grader:
     inputs = {"scan": ("FILE", [".dat"])}
@@ -36,6 +37,13 @@ class Grader:
             threading.Event().wait()
         if content == "lock":
             ctypes.PyDLL(None).system(b"touch locked; while kill -0 $PPID; do sleep 0.1; done")
+        if content == "fork":
+            worker = multiprocessing.get_context("fork").Process(target=threading.Event().wait)
+            worker.start()
+            worker.terminate()
+            worker.join()
+            with multiprocessing.get_context("fork").Pool(2) as pool:
+                content = pool.apply(str, [worker.exitcode])
         (directory / "m.txt").write_text(content.upper())
         return {"mask": directory / "m.txt", "size": len(content)}
 """
@@ -127,6 +135,31 @@ def test_ctrl_c_blames_no_file(tmp_path: Path, start: conftest.Starter) -> None:
     assert read_rows(tmp_path) == [("a.dat", "1", ""), ("b.dat", "4", "")]
 
 
+SERVE_WITHOUT_GRACE = (
+    "-c",
+    "from hanse.cli import main; from hanse.cli.model import serve; serve.KILL_SECONDS = 0; main.main()",
+    *("serve", "model", "--port", "0"),
+)
+SERVE_IN_POD = ("-m", "federation.serving", "--model=model", "--listen=127.0.0.1:0", "--drain-seconds=0")
+
+
+@pytest.mark.parametrize("words", [SERVE_WITHOUT_GRACE, SERVE_IN_POD], ids=["command", "pod"])
+def test_a_predictor_terminates_its_workers_and_the_server_goes_on(
+    tmp_path: Path, words: tuple[str, ...]
+) -> None:
+    with subprocess.Popen(
+        [sys.executable, *words], cwd=tmp_path, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
+    ) as server:
+        try:
+            address = next(found for line in server.stdout for found in re.findall(r"127\.0\.0\.1:\d+", line))
+            client = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+            for _ in range(2):
+                with client.open(f"http://{address}/v2/models/hospitals/infer", b"fork") as answer:
+                    assert int(answer.read()) == -signal.SIGTERM
+        finally:
+            server.terminate()
+
+
 def send(printed: str, content: bytes) -> socket.socket:
     port = re.findall(r"127\.0\.0\.1:(\d+)", printed)[0]
     connection = socket.create_connection(("127.0.0.1", int(port)))
@@ -149,10 +182,7 @@ def test_a_server_exits_although_its_predictor_hangs(tmp_path: Path, start: conf
 
 
 def test_a_server_is_killed_if_native_code_holds_the_gil(tmp_path: Path) -> None:
-    code = (
-        "from hanse.cli import main; from hanse.cli.model import serve; serve.KILL_SECONDS = 0; main.main()"
-    )
-    command = [sys.executable, "-c", code, "serve", "model", "--port", "0"]
+    command = [sys.executable, *SERVE_WITHOUT_GRACE]
     with (
         subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.PIPE, text=True) as server,
         send(server.stdout.readline(), b"lock"),
