@@ -11,6 +11,7 @@ import dataclasses
 import fcntl
 import hashlib
 import json
+import os
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, BinaryIO, Final
@@ -21,6 +22,7 @@ from hanse.common import row_copies
 from hanse.common.session.errors import Refused
 
 FILE: Final = ".unfinished.jsonl"
+TABLE: Final = "predictions.csv"
 
 Row = dict[str, object]
 
@@ -49,7 +51,7 @@ def identify_model(card: Mapping[str, Any], app: Path | None, edge: str) -> str:
 
 
 class Journal:
-    """The journal in a folder of results. Raises: Refused if it belongs to another run, OSError."""
+    """The journal in a folder of results. Raises: Refused if another run has results there, OSError."""
 
     _stream: BinaryIO
 
@@ -59,15 +61,23 @@ class Journal:
         self.entries: dict[str, Entry] = {}
         content = self._path.read_bytes() if self._path.exists() else b""
         header, *lines = content.split(b"\n")
-        if lines and header != self._header:
-            raise Refused(
-                f"{to} has an unfinished run of another model or for other cases, whose results are not "
-                "replaced; repeat that run's command to finish it, or choose another folder"
-            )
         for line in lines:
             with contextlib.suppress(ValueError, TypeError):  # a full disk or a power failure has cut it
                 name, fields = json.loads(line)
                 self.entries[name] = Entry(**fields)
+        if lines and header != self._header:
+            if kept := next((file for file in self.list_results() if os.path.lexists(to / file)), None):
+                raise Refused(
+                    f"{to} has an unfinished run of another model or for other cases, whose results are not "
+                    f"replaced; remove them all, such as {to / kept}, repeat that run's command to finish "
+                    "it, or choose another folder"
+                )
+            self.entries.clear()
+
+    def list_results(self) -> list[Path]:
+        """Return the files that the recorded run may have written, by their paths within the folder."""
+        files = [Path(file) for entry in self.entries.values() for file in entry.results]
+        return [Path(TABLE), *files] if self.entries else []
 
     @contextlib.contextmanager
     def opened(self) -> Iterator[None]:

@@ -29,10 +29,8 @@ from hanse.common.display import view
 from hanse.common.session.errors import Refused
 from hanse.common.session.reporter import Reporter
 from hanse.results import case_journal
-from hanse.results.case_journal import Entry, Row
+from hanse.results.case_journal import TABLE, Row
 from hanse.results.scored_files import Counts
-
-TABLE: Final = "predictions.csv"
 
 _MOST_VALUES_IN_A_CELL: Final = 1000
 _REPORTED_ERRORS: Final = 5
@@ -61,7 +59,7 @@ def write(
     if to.exists() and not to.is_dir():
         raise Refused(f"--to {to} is a file, and this model's results need a folder; choose another name")
     journal = case_journal.Journal(to, version, source)
-    _check_targets(predictor, cases, to, journal.entries)
+    _check_targets(predictor, cases, to, set(journal.list_results()))
     if not to.exists():
         to.mkdir(row_copies.DIRECTORY_MODE)
         (to / ".gitignore").write_text("*\n", encoding="utf-8")
@@ -136,7 +134,7 @@ def _locate_result(predictor: predictors.Predictor, case: Path, output: str, ext
 
 
 def _check_targets(
-    predictor: predictors.Predictor, cases: Mapping[Path, Path], to: Path, earlier: Mapping[str, Entry]
+    predictor: predictors.Predictor, cases: Mapping[Path, Path], to: Path, ours: Collection[Path]
 ) -> None:
     owners = {Path(TABLE): Path(TABLE)}
     for case in cases:
@@ -145,7 +143,6 @@ def _check_targets(
                 result = _locate_result(predictor, case, output.name, extension)
                 if owners.setdefault(result, case) != case:
                     raise Refused(f"{owners[result]} and {case} would both give {result}; rename one of them")
-    ours = {Path(result) for entry in earlier.values() for result in (TABLE, *entry.results)}
     if taken := next((path for path in owners if path not in ours and os.path.lexists(to / path)), None):
         raise Refused(f"{to / taken} exists, and is not replaced; remove it, or choose another folder")
 

@@ -112,7 +112,7 @@ def predict(
     else:
         output.result(form, f"{text}; the result is in {to}", {"path": str(to), **vars(counts)})
     if counts.errors:
-        table = scored_cases.TABLE if unit == "files" else "the result"
+        table = case_journal.TABLE if unit == "files" else "the result"
         raise Failed(f"some {unit} have no prediction; the last column of {table} has each cause")
 
 

@@ -135,6 +135,19 @@ def test_ctrl_c_blames_no_file(tmp_path: Path, start: conftest.Starter) -> None:
     assert read_rows(tmp_path) == [("a.dat", "1", ""), ("b.dat", "4", "")]
 
 
+def test_another_model_starts_again_once_the_results_are_removed(tmp_path: Path) -> None:
+    write_scans(tmp_path, a="x", b="crash")
+    running.complete(tmp_path, *PREDICT)
+    write_scans(tmp_path, b="fork")
+    other = ("predict", "other", "scans", "--to", "to")
+    (tmp_path / "to/predictions.csv").unlink()
+    assert "remove them all, such as to/a.txt" in running.complete(tmp_path, *other).stderr
+    (tmp_path / "to/a.txt").unlink()
+    done = running.complete(tmp_path, *other)
+    assert done.process.returncode == 0, done.diagnostics()
+    assert [(tmp_path / f"to/{name}.txt").read_text() for name in "ab"] == ["X", "-15"]
+
+
 SERVE_WITHOUT_GRACE = (
     "-c",
     "from hanse.cli import main; from hanse.cli.model import serve; serve.KILL_SECONDS = 0; main.main()",
