@@ -23,12 +23,16 @@ from hanse.common.session.errors import Refused
 SUFFIXES = (".json", ".jsonl", ".yaml", ".yml", ".toml")
 
 _SETTINGS_OF_TOOLS = re.compile(
-    r"(pyproject(\.original)?|pylock(\.[^.]+)?|hanse-partition|\.?(cargo|cliff|coveragerc|hatch|mise|pdm|pixi"
-    r"|poetry|pylintrc|pyrefly|pytest|ruff|rumdl|taplo|towncrier|tox|ty|_?typos|uv))\.toml",
+    r"(pyproject(\.original)?|pylock(\.[^.]+)?|hanse-partition|\.?(bandit|black|book|bumpversion|cargo|cliff"
+    r"|clippy|cog|committed|coveragerc|cspell|cz|deny|gitleaks|hatch|isort|lefthook|lychee|mdformat|mise|mypy"
+    r"|osv-scanner|pdm|pixi|poetry|prek|pylintrc|pyrefly|pyrightconfig|pytest|reuse|ruff|rumdl|rust-toolchain"
+    r"|rustfmt|tach|taplo|tombi|towncrier|tox|treefmt|ty|_?typos|uv|zensical))\.toml",
     re.IGNORECASE,
 )
 _END_OF_NAME = re.compile(rf"(?:{'|'.join(map(re.escape, SUFFIXES))})(?![\w-])")
 _WILDCARD = re.compile(r"[*?\[{%]")
+_PLACEHOLDER = re.compile(r"%[A-Z_]+%|%(\(\w+\))?[\d.-]*[a-z]|\$\w+|\}")
+"""%ROOT%, %s, $ROOT, or the end of {root}."""
 _LONGEST_PATH_CHARACTERS = 300
 
 _NO_PATHS = frozenset({"publisher", "fab-exclude"})
@@ -73,7 +77,7 @@ def find(files: Mapping[str, bytes]) -> list[str]:
     signs = re.compile("|".join(map(re.escape, (*folders, *SUFFIXES, "config_name"))).encode())
     strings = [*_list_values(_read_project(files).get("tool", {}))]
     strings += [string for source in filter(signs.search, sources) for string in _list_strings(source)]
-    paths = [parts for string in set(strings) for parts in _split_paths(string)]
+    paths = [parts for string in set(strings) for parts in _split_paths(string, folders)]
     named.update(_list_named("\n".join(strings), candidates))
     named_folders = {_find_folder(parts, folders) for parts in paths}
     # The name of a package also occurs in a logger's name or in build settings.
@@ -84,10 +88,13 @@ def find(files: Mapping[str, bytes]) -> list[str]:
         for *_, name in paths
         if name.endswith(SUFFIXES) and _WILDCARD.search(name) and name.rpartition(".")[0].strip("*")
     }
+    # The app may add the suffix to a path such as configs/resnet.v2.
+    ends = {tuple(parts[-2:]) for parts in paths}
     return [
         str(path)
         for path in unnamed
         if path not in named
+        and (path.parent.name, path.stem) not in ends
         and named_folders.isdisjoint(path.parent.parts)
         and not any(fnmatch.fnmatchcase(path.name, pattern) for pattern in patterns)
     ]
@@ -102,20 +109,35 @@ def _list_named(text: str, candidates: Collection[PurePosixPath]) -> Iterator[Pu
     for suffix in _END_OF_NAME.finditer(text):
         window = text[max(suffix.end() - _LONGEST_PATH_CHARACTERS, 0) : suffix.end()]
         for before, name in ((window[:-length], window[-length:]) for length in lengths):
-            if name in by_name and not re.fullmatch(r"[\w.-]", before[-1:]):
-                written = re.split(r"[^\w./\\-]", before)[-1]
-                yield from _choose_meant(by_name[name], re.findall(r"[^/\\]*[^./\\][^/\\]*", written))
+            if name in by_name:
+                yield from _choose_meant(by_name[name], _PLACEHOLDER.sub("*", before))
 
 
-def _choose_meant(namesakes: list[PurePosixPath], folders: list[str]) -> list[PurePosixPath]:
-    """Return the files that best match the folders before a name. The start of either path may be missing."""
-    shared = {}
+def _choose_meant(namesakes: list[PurePosixPath], before: str) -> list[PurePosixPath]:
+    """Return the files that best match the text before their name, in which * stands for what is unknown.
+
+    The start of either path may be missing.
+    """
+    if re.fullmatch(r"[\w.-]", before[-1:]):  # the end of a longer name
+        return []
+    written = re.split(r"[^\w./\\-]", before)[-1]
+    folders = re.findall(r"[^/\\]*[^./\\][^/\\]*", written)
+    lead = before.removesuffix(written)
+    # The first folder may be incomplete, as in f"{site}_config", site + "_config" and "model config".
+    may_be_cut = bool(folders) and written.startswith(folders[0])
+    has_unknown_start = lead.endswith("*") or written.startswith(("_", "-"))
+    ranks = {}
     for path in namesakes:
-        pairs = list(zip(reversed(path.parent.parts), reversed(folders), strict=False))
-        if all(actual == written for actual, written in pairs):
-            shared[path] = len(pairs)
-    most = max(shared.values(), default=0)
-    return [path for path, count in shared.items() if count == most]
+        actual, start = list(path.parent.parts), ""
+        if may_be_cut and len(actual) >= len(folders) and actual[-len(folders)].endswith(folders[0]):
+            start = actual[-len(folders)].removesuffix(folders[0])
+            if has_unknown_start or lead.endswith(start):
+                actual[-len(folders)] = folders[0]
+        depth = min(len(actual), len(folders))
+        if actual[::-1][:depth] == folders[::-1][:depth]:
+            ranks[path] = (depth, 0 if has_unknown_start else len(start))
+    best = max(ranks.values(), default=None)
+    return [path for path, rank in ranks.items() if rank == best]
 
 
 def _find_folder(parts: list[str], folders: Collection[str]) -> str:
@@ -131,9 +153,10 @@ def _is_file_name(text: str) -> bool:
     return bool(PurePosixPath(text).suffix)
 
 
-def _split_paths(string: str) -> Iterator[list[str]]:
+def _split_paths(string: str, folders: Collection[str]) -> Iterator[list[str]]:
     """Yield the parts of a path, or of each path in a command line. A sentence has none."""
-    tokens = string.split()
+    has_folder_with_space = any(" " in part and part in folders for part in re.split(r"[/\\]", string))
+    tokens = [string] if has_folder_with_space else string.split()
     for token in tokens:
         if len(tokens) == 1 or "/" in token:
             yield from (re.split(r"[/\\]", path) for path in token.split("="))

@@ -52,6 +52,23 @@ clientapp = "demo.apps:client"
         ("config/key.json", 'glob("config/*.yaml")', False),
         ("config/key.json", 'open("config/site_" + name)', False),
         ("conf.d/key.json", 'load("./conf.d/")', False),
+        ("demo/labels.json", 'open("%s/labels.json" % HERE)', False),
+        ("demo/labels.json", 'open("%(here)s/labels.json" % places)', False),
+        ("demo/labels.json", 'expandvars("$APP_DIR/labels.json")', False),
+        ("private/model.yaml", 'expandvars("$APP_DIR/config/model.yaml")', True),
+        ("north_config/params.yaml", 'open(f"{ROOT}/{site}_config/params.yaml")', False),
+        ("north_config/params.yaml", 'open(site + "_config/params.yaml")', False),
+        ("sites/01site/params.yaml", 'open("sites/%02dsite/params.yaml" % number)', False),
+        ("private/params.yaml", 'open(f"{ROOT}/{site}_config/params.yaml")', True),
+        ("old_config/model.yaml", 'open("config/model.yaml")', True),
+        ("old_config/model.yaml", 'open(f"{root}/config/model.yaml")', True),
+        ("model config/params.yaml", 'open("model config/params.yaml")', False),
+        ("model config/key.json", 'open("model config/params.yaml")', True),
+        ("model config/key.json", 'load(HERE / "model config" / name)', False),
+        ("configs/resnet.v2.yaml", 'load(HERE / "configs" / "resnet.v2")', False),
+        ("configs/key.json", 'load(HERE / "configs" / "resnet.v2")', True),
+        *((f"{tool}.toml", "", False) for tool in ("REUSE", "prek", "bandit", "lychee", "zensical")),
+        *((f"native/{tool}.toml", "", False) for tool in ("rustfmt", "rust-toolchain")),
         ("secrets.toml", "", True),
         ("secrets.toml", 'open("secrets.toml")', False),
         ("pylock.toml", "", False),
@@ -69,6 +86,9 @@ def test_a_file_is_stray_unless_the_source_mentions_it_or_its_folder(
 def test_a_path_excuses_no_namesake_in_another_folder() -> None:
     files = {"pyproject.toml": PROJECT.encode(), "demo/apps.py": b'open("config/model.yaml")'}
     assert stray_files.find(files | {"config/model.yaml": b"", "model.yaml": b""}) == ["model.yaml"]
+    files["demo/apps.py"] = b'open("my config/model.yaml")'
+    namesakes = {"config/model.yaml": b"", "my config/model.yaml": b""}
+    assert stray_files.find(files | namesakes) == ["config/model.yaml"]
 
 
 @pytest.mark.promise("A stray JSON or YAML file in an app's directory reaches neither hub nor edges")
