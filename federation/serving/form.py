@@ -9,7 +9,8 @@ from typing import Any
 
 from aiohttp import web
 
-from federation.serving import predictors, request_limits
+from federation.analytics.reader import notation
+from federation.serving import predictors, protocol, request_limits
 
 _STATIC = Path(__file__).with_name("static")
 _FILES = {"/": "form.html", "/form.js": "form.js", "/form.css": "form.css"}
@@ -58,7 +59,20 @@ def _fields(predictor: predictors.Predictor) -> list[dict[str, Any]]:
                 "isOptional": tensor.name in predictor.optional,
                 "unit": predictor.units.get(tensor.name, ""),
                 "choices": predictor.choices.get(tensor.name, []),
+                "words": _list_words(tensor) if predictor.table is None else {},
                 "example": example if isinstance(example, str) else json.dumps(example, default=str),
             }
         )
     return fields
+
+
+def _list_words(tensor: protocol.Tensor) -> dict[str, str | None]:
+    """Return what the page sends for each word that `hanse predict` reads; None if the input cannot take it.
+
+    The server itself refuses these words, because in a program's request they are more likely a mistake.
+    """
+    if tensor.data_type == protocol.BYTES:
+        return {}
+    gap = "nan" if protocol.DATA_TYPES[tensor.data_type].kind == "f" else None
+    booleans = {word: str(number) for word, number in protocol.BOOLEANS.items()}
+    return {**dict.fromkeys(sorted(notation.GAPS - {""}), gap), **booleans}

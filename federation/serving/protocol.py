@@ -53,7 +53,7 @@ _UNNAMED_COLUMN = "column 1"
 """What a training calls the row numbers that R and pandas write without a name."""
 
 BOOLEANS: Mapping[str, int] = {"true": 1, "false": 0}
-"""The words that count as numbers, in lower case."""
+"""The words that count as numbers in a file and in the form, in lower case."""
 
 BYTES = "BYTES"
 DATA_TYPES: Mapping[str, np.dtype[Any]] = {
@@ -367,13 +367,7 @@ def _plain_tensor(want: Tensor, data: Any, *, is_optional: bool) -> Values:
 
 
 def _read_typed(want: Tensor, text: str) -> float:
-    """Return the number that a person has typed, such as 6,5 or NA. Raises: InvalidRequest."""
-    if (word := text.strip().lower()) in BOOLEANS:
-        return BOOLEANS[word]
-    if word and word in notation.GAPS:
-        if DATA_TYPES[want.data_type].kind != "f":
-            raise InvalidRequest(f"input {want.name} is missing, but the model needs it; enter a value")
-        return math.nan
+    """Return the number that a person has typed, such as 6,5. Raises: InvalidRequest."""
     number = notation.number(text.strip())
     if "," in text and notation.has_two_meanings(text.strip()):
         raise InvalidRequest(f"input {want.name}: {text[:40]!r} has two meanings; write it without the comma")

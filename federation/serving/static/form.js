@@ -3,6 +3,7 @@
 const WHOLE_REQUEST = {
   name: "request",
   choices: [],
+  words: {},
   example: '{"inputs": [{"name": "NAME", "shape": [1], "datatype": "FP64", "data": [1.5]}]}',
 };
 
@@ -35,11 +36,20 @@ function control({ datatype, isSingle, isOptional, choices, example, extensions 
   return element("input", typed); // a field for numbers would drop the comma of 6,5, so the server reads the text
 }
 
-function valueOf({ name, datatype, isSingle }, text) {
-  if (isSingle && datatype !== "BOOL") return text;
+/** Replace a word such as NA by the number that it stands for. */
+function replaceWord({ name, words }, text) {
+  const word = text.trim().toLowerCase();
+  if (words[word] === null) throw new Error(`${name} is missing, but the model needs it; enter a value`);
+  return Object.hasOwn(words, word) ? words[word] : text;
+}
+
+function valueOf(field, text) {
+  const { name, datatype, isSingle } = field;
+  if (isSingle && datatype !== "BOOL") return replaceWord(field, text);
   try {
-    return JSON.parse(text);
-  } catch {
+    return JSON.parse(text, (_, value) => (typeof value === "string" ? replaceWord(field, value) : value));
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
     throw new Error(`${name} cannot be read. Write it like the example, with commas between the values and with all brackets closed.`);
   }
 }
@@ -61,7 +71,7 @@ function fileRequest() {
   const url = new URL(address);
   const stem = file.name.slice(0, -extension.length);
   if (extension !== extensions[0]) url.searchParams.set("extension", extension);
-  fields.forEach(({ name }, index) => index !== fileIndex && controls[index].value !== "" && url.searchParams.set(name, controls[index].value));
+  fields.forEach((field, index) => index !== fileIndex && controls[index].value !== "" && url.searchParams.set(field.name, replaceWord(field, controls[index].value)));
   const [download] = Object.entries(model.downloads);
   const options = `--data-binary ${quoted(`@${file.name}`)}${download ? ` --fail -o ${quoted(`${stem}-${download.join("")}`)}` : ""}`;
   return { url, body: file, options, stem };

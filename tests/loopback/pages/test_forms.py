@@ -109,6 +109,7 @@ async def test_a_table_form_asks_once_and_drops_the_answer_for_edited_values(
 
         for age, visits, shown in (
             ("NA", "", "monthsnot a number"),
+            (" True", "", "months12"),
             ("old", "", "age: 'old' is not a number such as 1234.5"),
             ("3", "n/a", "visits is missing, but the model needs it; enter a value"),
             ("3", "1.5", re.compile("^visits needs a whole number")),
@@ -117,6 +118,16 @@ async def test_a_table_form_asks_once_and_drops_the_answer_for_edited_values(
             await page.get_by_label("visits").fill(visits)
             await submit(page)
             await expect(page.get_by_role("status")).to_have_text(shown)
+
+
+async def test_na_next_to_a_file_is_a_missing_value() -> None:
+    inputs = {"scan": ("FILE", [".npy"]), "age": "FP64"}
+    async with form(lambda inputs: {"months": inputs["age"] * 12}, inputs=inputs) as page:
+        scan = {"name": "a.npy", "mimeType": "application/octet-stream", "buffer": b"x"}
+        await page.get_by_label("scan").set_input_files(scan)
+        await page.get_by_label("age").fill("NA")
+        await submit(page)
+        await expect(page.get_by_role("status")).to_have_text("monthsnot a number")
 
 
 async def test_errors_say_what_is_wrong_with_which_file_in_plain_words() -> None:

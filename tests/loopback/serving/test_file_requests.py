@@ -109,6 +109,7 @@ async def test_each_refusal_has_its_cause_and_leaves_no_file(tmp_path: Path, tem
         ("infer", {"data": b"exit"}, 500, "failed with RuntimeError"),
         ("infer", {"data": bytes(secret)}, 500, "failed with InvalidAnswer"),
         ("infer?extension=../x.dcm", {"data": b"a"}, 400, "end in .nii.gz, .nii"),
+        *((f"infer?factor={word}", {"data": b"a"}, 400, "not a number") for word in ("-", "null", "true")),
         ("infer?faktor=2", {"data": b"a"}, 400, "no input faktor"),
         ("infer", {"json": {"scan": str(secret)}}, 400, "no input scan"),
         ("infer", {"json": {"inputs": [element(b"")[0] | {"data": [str(secret)]}]}}, 400, "base64"),
@@ -225,6 +226,13 @@ async def test_a_form_and_untyped_json_are_unpacked(tmp_path: Path) -> None:
             (("-d", "@large"), "send the file as binary data"),
         ):
             assert cause in json.loads(await curl(tmp_path, url, *words))["error"]
+
+
+async def test_plain_json_has_no_words_for_numbers() -> None:
+    async with serving(load(lambda inputs: inputs, inputs={"age": "FP64"})) as session:
+        for word in ("NA", "-", "null", "true"):
+            answer = await session.post("infer", json={"age": word})
+            assert answer.status == 400 and "is not a number" in (await answer.json())["error"]
 
 
 async def test_a_predictor_of_json_files_gets_an_untyped_body_as_it_is() -> None:
