@@ -128,10 +128,16 @@ def _read(
 
 def _is_envelope(file_input: protocol.Tensor, upload: Upload) -> bool:
     """Whether a body is the protocol's JSON. Neither `curl -d` nor Triton's client declares that type."""
-    if upload.accept == FORM or any("json" in extension for extension in file_input.extensions):
+    takes_json = any("json" in extension for extension in file_input.extensions)
+    if takes_json or upload.accept == FORM or EXTENSION in upload.query:
         return False
     with upload.body.open("rb") as body:
-        return bool(_ENVELOPE.match(body.read(_BLOCK_BYTES)))
+        if not (start := _ENVELOPE.match(body.read(_BLOCK_BYTES))):
+            return False
+        spellings = (json.dumps(file_input.name, ensure_ascii=is_ascii) for is_ascii in (True, False))
+        name = re.compile(rf'"name"\s*:\s*({"|".join(map(re.escape, spellings))})'.encode())
+        with mmap.mmap(body.fileno(), 0, access=mmap.ACCESS_READ) as content:  # the name may follow the data
+            return bool(name.search(content, start.end()))
 
 
 def _read_multipart(predictor: predictors.Predictor, upload: Upload) -> tuple[pathlib.Path, protocol.Request]:
@@ -154,7 +160,9 @@ def _read_multipart(predictor: predictors.Predictor, upload: Upload) -> tuple[pa
                 )
                 text_bytes += field.end - field.start
         (sent,) = files
-        kind = texts.get(EXTENSION) or sent.file_name or ""
+        file_name = pathlib.PureWindowsPath(sent.file_name or "").name
+        # For bytes, clients make up a name without an extension, such as "blob" or the field's own.
+        kind = texts.get(EXTENSION) or (file_name if "." in file_name else "")
         file = file_cases.place_input(predictor.file_input, upload.body.parent, kind)
         body.seek(sent.start)
         _copy(name, body, sent.end - sent.start, file)

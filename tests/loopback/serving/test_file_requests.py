@@ -4,6 +4,7 @@ import asyncio
 import base64
 import contextlib
 import gzip
+import io
 import json
 import os
 import random
@@ -226,6 +227,30 @@ async def test_a_form_and_untyped_json_are_unpacked(tmp_path: Path) -> None:
             (("-d", "@large"), "send the file as binary data"),
         ):
             assert cause in json.loads(await curl(tmp_path, url, *words))["error"]
+
+
+async def test_a_file_that_resembles_an_envelope_stays_the_file() -> None:
+    log = b'{"model":"x","inputs":[{"name":"temp","value":3}]}\n{"model":"y"}\n'
+    async with serving() as session:
+        for path, body in (("infer", log), ("infer?extension=.nii", log.replace(b"temp", b"scan"))):
+            assert await (await session.post(path, data=body)).read() == body[::-1]
+
+
+async def test_an_envelope_is_unpacked_if_its_name_follows_megabytes_of_data() -> None:
+    entry = element(b"")[0] | {"data": [base64.b64encode(SCAN * 2).decode()]}
+    async with serving() as session:
+        body = io.BytesIO(json.dumps({"inputs": [entry]}, sort_keys=True).encode())
+        answer = await session.post("infer", data=body)
+        assert (await answer.json())["outputs"][1]["data"] == [2 * len(SCAN)]
+
+
+@pytest.mark.parametrize("name", ["scan", "-", "study.2/scan"])
+async def test_a_forms_file_without_an_extension_is_of_the_first_kind(name: str) -> None:
+    form = aiohttp.FormData(quote_fields=False)
+    form.add_field("scan", b"abc", filename=name)
+    async with serving() as session:
+        _, volume, kind = (await (await session.post("infer", data=form, headers=JSON)).json())["outputs"]
+    assert (volume["data"], kind["data"]) == ([3], [".nii.gz"])
 
 
 async def test_plain_json_has_no_words_for_numbers() -> None:
