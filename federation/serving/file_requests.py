@@ -129,7 +129,7 @@ def _read(
 def _is_envelope(file_input: protocol.Tensor, upload: Upload) -> bool:
     """Whether a body is the protocol's JSON. Neither `curl -d` nor Triton's client declares that type."""
     takes_json = any("json" in extension for extension in file_input.extensions)
-    if takes_json or upload.accept == FORM or EXTENSION in upload.query:
+    if takes_json or upload.accept == FORM:
         return False
     with upload.body.open("rb") as body:
         if not (start := _ENVELOPE.match(body.read(_BLOCK_BYTES))):

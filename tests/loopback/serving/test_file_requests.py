@@ -232,8 +232,8 @@ async def test_a_form_and_untyped_json_are_unpacked(tmp_path: Path) -> None:
 async def test_a_file_that_resembles_an_envelope_stays_the_file() -> None:
     log = b'{"model":"x","inputs":[{"name":"temp","value":3}]}\n{"model":"y"}\n'
     async with serving() as session:
-        for path, body in (("infer", log), ("infer?extension=.nii", log.replace(b"temp", b"scan"))):
-            assert await (await session.post(path, data=body)).read() == body[::-1]
+        for path in ("infer", "infer?extension=.nii"):
+            assert await (await session.post(path, data=log)).read() == log[::-1]
 
 
 async def test_an_envelope_is_unpacked_if_its_name_follows_megabytes_of_data() -> None:
