@@ -114,11 +114,12 @@ class Partition:
                 raise SimulationError(f"--partition {path}: there is a header and no row")
             self._check_lengths()
             recognized = (
-                self._recognize_person()
+                self._recognize_person(least_persons=1 if is_private else _LEAST_PERSONS)
                 if recognizes_person and may_choose_person and not self.person
                 else ""
             )
-            if recognized and not for_template:  # a study's sites each sum over their own persons
+            # A study's sites each sum over their own persons, and each private edge spends its own budget.
+            if recognized and (not for_template or (is_private and not scheme.by)):
                 self.person, scheme = recognized, dataclasses.replace(scheme, person=recognized)
             self.scheme = scheme
             if self.person and not (scheme.by or scheme.dirichlet):  # a person's rows stay at one edge
@@ -151,8 +152,9 @@ class Partition:
                 )
         if recognized and self.person in ("", recognized):
             self.person = recognized
+            key = "recordKey" if is_private else "person"
             self.notes.append(
-                f"person is set to {recognized}, because its values repeat and seem to identify people"
+                f"{key} is set to {recognized}, because its values repeat and seem to identify people"
             )
         self.notes += self._describe_times(scheme)
         if for_template:
@@ -190,13 +192,13 @@ class Partition:
             return []
         return [f"the parts have the value labels of {sentences.listed(names)} as texts, and not their codes"]
 
-    def _recognize_person(self) -> str:
+    def _recognize_person(self, least_persons: int) -> str:
         """Return the column that an edge with the whole table would take for the person; empty if none."""
         keys = {name.casefold(): name for name in self._layout.header}
         columns = dict(zip(keys, self._content.columns, strict=False))
         key = person_columns.choose_person(columns, limits.Limits())
         is_free = key and keys[key] not in (self.by, self.time, self.label if self._for_template else "")
-        return keys[key] if is_free and columns[key].count_categories() >= _LEAST_PERSONS else ""
+        return keys[key] if is_free and columns[key].count_categories() >= least_persons else ""
 
     def _describe_times(self, scheme: schemes.Scheme) -> list[str]:
         """Return notes about the column of --time, or else about columns that it could name."""
@@ -297,8 +299,6 @@ class Partition:
         )
         if self.person == self.by and not self.scheme.person and questions.find(table, answered).times:
             answered = dataclasses.replace(answered, person="")  # with a time, --by would not be the person
-        if is_private:  # its owners name the person themselves
-            table = dataclasses.replace(table, person=self._recognize_person())
         if asked := questions.find(table, answered):
             raise open_questions.OpenQuestions(asked, is_private=is_private)
 

@@ -199,7 +199,7 @@ def create(
                 scheme,
                 reporter,
                 for_template=predicts,
-                recognizes_person=is_study or (predicts and not is_private),
+                recognizes_person=is_study or predicts,
                 asks=predicts,
                 is_private=is_private,
             )

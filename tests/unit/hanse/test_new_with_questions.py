@@ -83,6 +83,17 @@ def test_a_private_project_gets_its_key_and_a_warning_about_other_units(
     assert "warning: Load is " in "".join(capsys.readouterr())
 
 
+@pytest.mark.parametrize(("options", "persons"), [({"edges": 2}, 40), ({"edges": 2}, 8), ({"by": "site"}, 40)])
+def test_a_repeated_patient_id_becomes_the_key_of_a_private_project(options: dict, persons: int) -> None:
+    rows = [f"{'ab'[row % 2]},P{row % persons},{row % 7}.5,{row % 3 % 2}" for row in range(240)]
+    Path("p.csv").write_text("\n".join(["site,Patient ID,crp,ill", *rows]))
+    project = hanse.new("t", partition="p.csv", template="torch", private=True, **options)
+    specs = [next(yaml.safe_load_all(file.read_text()))["spec"] for file in project.glob("edges/*/site.yaml")]
+    assert [spec["privacy"].get("recordKey") for spec in specs] == ["patient id"] * 2
+    ids = [set(re.findall(r"P\d+", file.read_text())) for file in project.glob("edges/*/data/*")]
+    assert sum(map(len, ids)) == sum(spec["declare"]["examples"] for spec in specs) == persons
+
+
 def test_the_private_trainer_gets_no_limits() -> None:
     Path("labs.csv").write_text(
         "\n".join(["crp,ill", ">300,1", *(f"{row}.5,{row % 2}" for row in range(60))])
