@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import json
+import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
 
@@ -28,6 +29,9 @@ _ANSWERS: Final = (
     frozenset({"yes", "y", "true", "t", "ja", "j", "oui", "1"}),
     frozenset({"no", "n", "false", "f", "nein", "non", "0"}),
 )
+STAGE: Final = re.compile(r"[ivx]+[a-d]?")
+_GRADE: Final = re.compile(rf"{STAGE.pattern}|.{{1,2}}|(.)\1+")
+"""A code such as III, IIa, AB or AAA. Its beginning is another code, and no abbreviation of it."""
 
 
 @dataclasses.dataclass
@@ -39,6 +43,7 @@ class Findings:
         codes: The numbers that may stand for a missing value.
         scales, units: The numbers seem to be in another unit, or their cells say so.
         spellings: Classes or words that `values` can map. mappings: The entries of that setting.
+        classes: All that the edges have named, if they disagree on them.
         lacking: Inputs that an edge does not have, or whose categories the model does not know.
     """
 
@@ -51,6 +56,7 @@ class Findings:
     units: dict[str, str] = dataclasses.field(default_factory=dict)
     spellings: dict[str, str] = dataclasses.field(default_factory=dict)
     mappings: dict[str, dict[str, str]] = dataclasses.field(default_factory=dict)
+    classes: dict[str, str] = dataclasses.field(default_factory=dict)
     lacking: dict[str, str] = dataclasses.field(default_factory=dict)
 
     def add_codes(self, name: str, codes: Iterable[float]) -> None:
@@ -60,6 +66,10 @@ class Findings:
     def add_spelling(self, name: str, cause: str, mapping: Mapping[str, str]) -> None:
         self.spellings.setdefault(name, cause)
         self.mappings[name] = {**mapping, **self.mappings.get(name, {})}
+
+    def add_classes(self, names: Iterable[str]) -> None:
+        for name in names:
+            self.classes.setdefault(cells.category(name), name)
 
     def refuse(self) -> None:
         """Raise Disagreement if anything was found."""
@@ -135,8 +145,9 @@ class Findings:
         if any(new == UNKNOWN for *_, new in entries):
             steps[0] += f", with the meaning in place of each {UNKNOWN}"
         names = set(map(notation.key, self.spellings))
-        if self.label in names:
-            steps.append("list the classes in `classes` if they are all different")
+        if self.classes:
+            line = table_settings.advise("classes", sorted(self.classes.values(), key=cells.category))
+            steps.insert(0, f"set {line} in training.yaml if these classes are all different")
         if names - {self.label}:
             steps.append("list a value in `gaps`, or a column in `ignore` or `categories`")
         return "; or ".join(steps)
@@ -171,8 +182,6 @@ def propose_mapping(values: Collection[str], known: Collection[str]) -> dict[str
     for value in strange:
         key = cells.category(value)
         matches = [name for name in unused if are_alike(key, name) and (are_answers or not key.isdecimal())]
-        if not matches and len(strange) == len(unused) == 1 and present & by_category.keys():
-            matches = unused
         mapping[value] = by_category[matches[0]] if len(matches) == 1 else UNKNOWN
     return mapping
 
@@ -181,7 +190,10 @@ def are_alike(first: str, second: str) -> bool:
     """Whether two categories seem to mean the same, as y and yes do."""
     if any({first, second} <= answers for answers in _ANSWERS):
         return True
-    return (first + second).isalpha() and (first.startswith(second) or second.startswith(first))
+    short, long = sorted((first, second), key=len)
+    if short == "no" or _GRADE.fullmatch(long):  # no is not short for normal
+        return False
+    return long.isalpha() and long.startswith(short)
 
 
 def _list_causes(causes: Mapping[str, str]) -> str:

@@ -149,6 +149,8 @@ def _compare_classes(findings: Findings, schema: Schema, edge: str, summary: Sum
         else {}
     ):
         cause = f"has {_list(mapping)} at {edge}, and the classes {_list(schema.classes)} in {_MODEL}"
+        if all_findings.UNKNOWN in mapping.values():
+            cause += " (a new class needs a new model whose columns.json lists it)"
         if summary.spell(schema.label) not in findings.spellings:
             findings.add_spelling(summary.spell(schema.label), cause, mapping)
 

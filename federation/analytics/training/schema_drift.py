@@ -70,6 +70,7 @@ def check_classes(
         is_fullest = len(usual) == max(map(len, by_edge.values()))
         known = tuple(usual) if is_fullest else max(map(tuple, by_edge.values()), key=len)
     for names in by_edge.values() if cause else ():
+        findings.add_classes([*known, *names])
         findings.add_spelling(label, cause, all_findings.propose_mapping(names, known))
 
 
@@ -271,7 +272,9 @@ def _have_nothing_in_common(values: Mapping[str, set[str]]) -> bool:
 
 def _have_other_pairs(values: Mapping[str, set[str]]) -> bool:
     """Whether each edge has two values, but not the same two, as with yes and no beside y and no."""
-    return {len(texts) for texts in values.values()} == {2} and len(set().union(*values.values())) > 2
+    all_texts = set[str]().union(*values.values())
+    are_stages = all(map(all_findings.STAGE.fullmatch, all_texts))
+    return {len(texts) for texts in values.values()} == {2} and len(all_texts) > 2 and not are_stages
 
 
 def _have_twins(values: Mapping[str, set[str]]) -> bool:

@@ -373,10 +373,9 @@ def test_a_label_in_two_spellings_stops_the_training_until_it_is_mapped(tmp_path
 
 def test_a_class_with_another_name_stops_the_training_until_it_is_mapped(tmp_path: Path) -> None:
     write_edges(tmp_path, {"y": ["ill", "well"]}, {"y": ["sick", "well"]})
-    assert follow_advice(tmp_path, "the classes sick, well at west", "values").schema.classes == [
-        "ill",
-        "well",
-    ]
+    with pytest.raises(NoResult, match=r'the classes sick, well at west.*`values: "y: sick=…"`'):
+        Study(tmp_path)
+    assert Study(tmp_path, values="y: sick=ill").schema.classes == ["ill", "well"]
 
 
 def test_a_value_is_mapped_once(tmp_path: Path) -> None:

@@ -182,6 +182,40 @@ def test_an_edge_refuses_categories_that_are_mostly_unknown(
     federation.train()
 
 
+@pytest.mark.parametrize(
+    ("north", "south"),
+    [
+        (["I", "II"], ["II", "III", "IV"]),
+        (["I", "II", "IV"], ["II", "III", "IV"]),
+        (["I", "II"], ["I", "IIa"]),
+        (["A", "B", "O"], ["AB", "B", "O"]),
+    ],
+)
+def test_edges_may_each_lack_a_real_class(tmp_path: Path, north: list, south: list) -> None:
+    write(tmp_path, "north", ill=north)
+    write(tmp_path, "south", ill=south)
+    assert set(Federation(tmp_path).train().classes) == {*north, *south}
+
+
+@pytest.mark.parametrize(
+    ("north", "south"), [(["car", "bus"], ["cart", "bus", "van, small"]), (["ok", "scratch"], ["ok", "dent"])]
+)
+def test_the_first_advised_line_lists_all_classes(tmp_path: Path, north: list, south: list) -> None:
+    write(tmp_path, "north", ill=north)
+    write(tmp_path, "south", ill=south)
+    federation = Federation(tmp_path)
+    with pytest.raises(Disagreement) as refusal:
+        federation.train()
+    federation.config |= yaml.safe_load(str(refusal.value).split("`")[1])
+    assert federation.train().classes == sorted({*north, *south})
+
+
+@ROUTES
+def test_a_class_is_not_mapped_to_an_unlike_one(tmp_path: Path, route: str) -> None:
+    with pytest.raises(Disagreement, match="ill: dent=…"):
+        prepare(tmp_path, route, {"ill": ["ok", "scratch"]}, {"ill": ["ok", "dent"]}).train()
+
+
 def test_the_hub_learns_the_columns_of_a_disagreement_but_no_figure_or_value(tmp_path: Path) -> None:
     real = {"Height": normal(1.72, 0.1), "smoker": ["pipe", "cigar"], "stage": ["early", "late"]}
     with pytest.raises(Disagreement) as refusal:
