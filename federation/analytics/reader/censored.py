@@ -1,12 +1,14 @@
 """Reads cells such as >300 and `<5 mg/l`, which a laboratory writes for a value beyond its range. Pure.
 
 Such a cell marks the most extreme cases, so it must not count as a missing value. Among numbers, it stands
-for its limit. Among bands such as 5-10, it is one more band.
+for its limit. Among bands such as 5-10, it is one more band. Among a few levels, such as 0, 1, 2 and >2,
+only all edges together show what it is, so each describes the column in both ways.
 """
 
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from typing import Final
 
 import numpy as np
@@ -17,6 +19,9 @@ _CENSORED: Final = re.compile(r"(?:[<>]=?|=[<>]|[≤≥])\s*(.+)")
 _BAND: Final = re.compile(r"\d[\d.,]*\s*(?:[-\u2013]|to|bis)\s*<?\d[\d.,]*(?:\s*[^\d\s-].*)?")
 _MOST_LEVELS: Final = 10
 """Beside more different numbers, a band is a slip."""
+_SHARE_OF_WORDS: Final = 0.2
+"""Words in so many cells, such as `not detected`, are results and no slips."""
+_STRICT: Final = re.compile(r"[<>](?!=)")
 
 
 def find_limit(text: str) -> str:
@@ -51,7 +56,7 @@ def are_among_numbers(column: cells.Column) -> bool:
     """Whether a column has censored cells, and measurements for the rest, apart from a minority of words."""
     if not (censored_rows := int(find_rows(column).sum())):
         return False
-    is_measured = ~np.isnan(column.numbers) | column.by_text(_is_number, False, np.bool_)
+    is_measured = _find_measured(column)
     has_numbers = is_measured.any() and 2 * (is_measured.sum() + censored_rows) > (~column.is_gap).sum()
     return bool(has_numbers) and not are_among_bands(column)
 
@@ -60,7 +65,32 @@ def are_among_bands(column: cells.Column) -> bool:
     """Whether a column is one such as 0, 1-5 and >5."""
     if not any(map(find_limit, column.text_counts)) or not any(map(_BAND.fullmatch, column.text_counts)):
         return False
+    return _has_few_numbers(column)
+
+
+def may_be_levels(column: cells.Column) -> bool:
+    """Whether a column with limits has few different numbers, or a minority of numbers beside many words."""
+    if not (censored_rows := int(find_rows(column).sum())):
+        return False
+    filled, measured = int((~column.is_gap).sum()), int(_find_measured(column).sum())
+    has_many_words = filled - measured - censored_rows >= _SHARE_OF_WORDS * filled
+    return _has_few_numbers(column) or (has_many_words and 2 * measured <= filled)
+
+
+def are_levels(categories: Collection[str]) -> bool:
+    """Whether numbers would lose one of these common values: a word such as `trace`, or >2 beside 2."""
+    numbers = {notation.number(text) for text in categories} - {None}
+    has_word = any(not _is_number(text) and not find_limit(text) for text in categories)
+    strict_limits = {notation.number(find_limit(text)) for text in categories if _STRICT.match(text)}
+    return len(numbers) <= _MOST_LEVELS and (has_word or bool(numbers & strict_limits))
+
+
+def _has_few_numbers(column: cells.Column) -> bool:
     return len(np.unique(column.numbers[~np.isnan(column.numbers)])) <= _MOST_LEVELS
+
+
+def _find_measured(column: cells.Column) -> cells.Flags:
+    return np.asarray(~np.isnan(column.numbers) | column.by_text(_is_number, False, np.bool_))
 
 
 def _is_number(text: str) -> bool:

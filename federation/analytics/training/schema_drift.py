@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from federation.analytics import settings as table_settings
-from federation.analytics.reader import cells, dates_and_units, notation
+from federation.analytics.reader import cells, censored, dates_and_units, notation
 from federation.analytics.training import findings as all_findings
 from federation.analytics.training.findings import Findings
 from federation.analytics.training.summaries import ColumnSummary, Moments
@@ -216,6 +216,8 @@ def about_words(name: str, parts: Mapping[str, ColumnSummary], *, reads_limits: 
     if limits:
         counts = by_value({edge: cells_at_edge.rows for edge, cells_at_edge in limits.items()})
         warnings.append(f"{name} has cells such as >300 or <5, which count as their limits: {counts}.")
+        if any(part.repeats and censored.are_levels(part.categories or ()) for part in parts.values()):
+            warnings[-1] += " If they are levels, list the column in categories in training.yaml."
     has_words = {edge: part.has_words for edge, part in parts.items()}
     has_words |= {edge: cells_at_edge.has_other_words for edge, cells_at_edge in limits.items()}
     if wordy := [edge for edge in parts if has_words[edge]]:

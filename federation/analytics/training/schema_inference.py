@@ -10,7 +10,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 
 from federation.analytics.disclosure import columns, personal_columns
-from federation.analytics.reader import cells, notation
+from federation.analytics.reader import cells, censored, notation
 from federation.analytics.settings import Settings
 from federation.analytics.training import model_check, questions, schema_drift, summaries, tasks
 from federation.analytics.training.findings import Findings
@@ -355,13 +355,16 @@ def _is_repeated_id(name: str, parts: _Parts, settings: Settings) -> bool:
 
 
 def _has_levels(all_parts: Iterable[ColumnSummary]) -> bool:
-    """Whether numbers with units are better taken for categories, as the doses 5 mg and 10 mg are."""
+    """Whether numbers with units or limits are better taken for categories, as 5 mg and 10 mg are."""
     parts = list(all_parts)
     measured = [part for part in parts if part.repeats is not None]
     if not measured or any(part.categories is None and (part.has_values or part.problem) for part in parts):
         return False
-    if any(part.categories and part.repeats is None for part in parts):  # an edge has other texts
+    if any(part.kind == "text" and part.repeats is None for part in parts):  # an edge has other texts
         return True
+    if any(part.censored for part in measured) and not any(part.unit or part.problem for part in measured):
+        common = {text for part in parts for text in part.categories or ()}
+        return any(part.repeats for part in measured) and censored.are_levels(common)
     is_no_number = any(part.problem for part in measured) or schema_drift.about_units(
         dict(enumerate(measured))
     )

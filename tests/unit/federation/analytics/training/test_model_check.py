@@ -431,6 +431,48 @@ def test_bands_stay_categories(tmp_path: Path, cells: list) -> None:
 
 
 @ROUTES
+@pytest.mark.parametrize(
+    ("sample", "real"),
+    [
+        (["negative", "trace", 30, 100, ">300", ">300"], ["negative", 30, 100, ">300"]),
+        (["negative", "negative", "trace", 30, ">300"], ["negative", 30, 30, ">300"]),
+        ([0, 1, 2, ">2"], [0, 1, ">2"]),
+        ([0, "1-5", ">5"], [0, 0, ">5"]),
+    ],
+)
+def test_levels_with_a_limit_stay_categories(tmp_path: Path, route: str, sample: list, real: list) -> None:
+    schema = prepare(tmp_path, route, {"level": sample}, {"level": real}).train()
+    assert set(schema.texts["level"]) == set(map(str, sample))
+
+
+def test_many_words_beside_limits_and_rare_numbers_stay_categories(tmp_path: Path) -> None:
+    write(tmp_path, "north", load=["not detected"] * 40 + ["<20"] * 40 + list(range(30, 70)))
+    assert set(Federation(tmp_path).train().texts["load"]) == {"not detected", "<20"}
+
+
+@ROUTES
+@pytest.mark.parametrize(
+    ("sample", "real"),
+    [
+        (range(5, 60), ["<5", 5, 6, 9]),
+        (["<5", 10, 20], ["<5"]),
+        (["<5"] * 75 + ["hemolyzed"] * 6 + list(range(6, 45)), range(5, 60)),
+    ],
+)
+def test_measurements_with_limits_stay_numbers(tmp_path: Path, route: str, sample: list, real: list) -> None:
+    assert "crp" in prepare(tmp_path, route, {"crp": sample}, {"crp": real}).train().numbers
+
+
+def test_levels_beside_an_edge_with_plain_numbers_get_advice(tmp_path: Path) -> None:
+    federation = prepare(tmp_path, "summaries", {"nodes": [0, 1, 2, ">2"]}, {"nodes": [0, 1, 2]})
+    profile = federation.ask()
+    warnings = usage.document(profile, profile.inferred.schema, federation.settings)["warnings"]
+    assert "list the column in categories" in "".join(warnings)
+    federation.config["categories"] = "nodes"
+    assert set(federation.train().texts["nodes"]) == {"0", "1", "2", ">2"}
+
+
+@ROUTES
 def test_an_edge_with_only_limits_has_numbers_too(tmp_path: Path, route: str) -> None:
     assert "crp" in prepare(tmp_path, route, {"crp": range(5, 60)}, {"crp": ["<5"]}).train().numbers
 
