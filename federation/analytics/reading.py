@@ -18,6 +18,7 @@ from federation.analytics.disclosure.limits import LOWER_LIMIT, Limits, TooFewPe
 from federation.analytics.disclosure.persons import Persons
 from federation.analytics.reader import (
     cells,
+    censored,
     dates_and_units,
     files,
     notation,
@@ -53,6 +54,7 @@ class Table:
     time_order: of the rows by the column of the setting `time`; None without that setting.
     titles: by column, its name as a file spells it.
     unlisted_identifiers: the columns that may identify persons, and that the owner neither allows nor denies.
+    settled_limits: by column, see `censored.settle`. A cell on which two files disagree stays open.
     lacks_times: some rows of the files are left out, because they have no time.
     """
 
@@ -83,6 +85,7 @@ class Table:
     person_ids: cells.Column | None = None
     titles: dict[str, str] = dataclasses.field(default_factory=dict)
     unlisted_identifiers: set[str] = dataclasses.field(default_factory=set)
+    settled_limits: dict[str, dict[str, float | None]] = dataclasses.field(default_factory=dict)
 
     def __len__(self) -> int:
         return len(next(iter(self.columns.values()), ()))
@@ -90,6 +93,10 @@ class Table:
     def __getitem__(self, name: str) -> cells.Column:
         """A column that no file has is all gaps."""
         return self.columns[name] if name in self.columns else cells.Column.of_gaps(len(self))
+
+    def read_limits(self, name: str) -> cells.Column:
+        """Return a column in which each cell such as >300 is its limit, unless that has two meanings."""
+        return censored.read(self[name], self.settled_limits.get(name, {}))
 
     def spell(self, name: str) -> str:
         return self.titles.get(name, name)
@@ -407,6 +414,7 @@ def _remove_kept_columns(table: Table, named_by_hub: str) -> None:
             table.rewritten,
             table.gap_words,
             table.codebooks,
+            table.settled_limits,
         ):
             facts.pop(name, None)
 
@@ -430,6 +438,10 @@ def columns_of(
                 column = column.with_texts(spelling.plain)
         if units := _units(content.signs[place], stated_units.get(place, ""), settings.limits):
             table.units.setdefault(name, set()).update(units)
+        read_limit = functools.partial(content.reader.read_limit, position=place)
+        for text, limit in censored.settle(column, read_limit).items():
+            settled = table.settled_limits.setdefault(name, {})
+            settled[text] = limit if settled.get(text, limit) == limit else None
         table.padded.setdefault(name, set()).update(content.padded[place])
         table.gap_words.setdefault(name, set()).update(content.gap_words[place])
         for label, code in layout.codebooks.get(place, {}).items():

@@ -8,7 +8,7 @@ only all edges together show what it is, so each describes the column in both wa
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
 import numpy as np
@@ -36,14 +36,36 @@ def is_unclear(text: str) -> bool:
     return notation.has_two_meanings(limit) or bool(dates_and_units.list_meanings(limit))
 
 
+def settle(column: cells.Column, read_limit: Callable[[str], float | None]) -> dict[str, float | None]:
+    """Return the number of each cell such as <1.005 among numbers; None if its file does not show it."""
+    unclear = [text for text in column.text_counts if notation.has_two_meanings(find_limit(text))]
+    if not unclear or not are_among_numbers(column):
+        return dict.fromkeys(unclear)
+    return {text: read_limit(find_limit(text)) for text in unclear}
+
+
+def write_with_point(text: str, limit: float) -> str:
+    """Return a settled cell for a file with decimal points: >1.000 becomes >1000 if that is its limit."""
+    written = find_limit(text)
+    if notation.number(written) == limit and "," not in written:
+        return text
+    signs = "".join(sign for sign in notation.SIGNS if sign in written)
+    return text.removesuffix(written) + f"{limit:.4f}".removesuffix(".0000") + signs
+
+
 def find_rows(column: cells.Column) -> cells.Flags:
     return np.asarray(column.by_text(lambda text: bool(find_limit(text)), False, np.bool_))
 
 
-def read(column: cells.Column) -> cells.Column:
-    """Return the column with each censored cell replaced by its limit. An unclear one stays a text."""
+def read(column: cells.Column, settled: Mapping[str, float | None]) -> cells.Column:
+    """Return the column with each censored cell replaced by its limit. An unclear one stays a text.
+
+    settled: the result of `settle`.
+    """
 
     def convert(text: str) -> cells.Value:
+        if settled.get(text) is not None:
+            return settled[text]
         if not (limit := find_limit(text)) or is_unclear(text):
             return text
         number = notation.number(limit)

@@ -141,3 +141,12 @@ def decimal_mark(text: str, column: Evidence, columns: Sequence[Evidence], separ
     # Spreadsheets use semicolons where the comma is the decimal mark. And 1.250 beside 980 looks like 1250.
     looks_grouped = column.has_whole_number and column.has_trailing_zero
     return None if separator == ";" or (looks_grouped and separator != ",") else "."
+
+
+def read_limit(text: str, column: Evidence, columns: Sequence[Evidence], separator: str) -> float | None:
+    """Return the limit of a cell such as <1.005, which has two meanings; None if they stay open."""
+    mark = decimal_mark(text, column, columns, separator)
+    # Laboratories write their limits as they like, and >1.000 beside only whole numbers is hardly 1.
+    if mark is None or (mark in text and column.has_whole_number and not column.marks):
+        return None
+    return readings(text)[mark == ","]

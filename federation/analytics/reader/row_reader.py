@@ -162,12 +162,22 @@ class NumberReader:
             self._marks[kind] = self._decimal_mark(text, position)
         return with_point if self._marks[kind] == "." else with_comma
 
-    def _decimal_mark(self, text: str, position: int) -> str:
+    def read_limit(self, text: str, position: int) -> float | None:
+        """Return a limit with two meanings; None if it stays open. Stored numbers show no decimal mark."""
+        if position in self._how.typed:
+            return None
+        return notation.read_limit(text, self._gather_evidence(position), self._columns, self._how.separator)
+
+    def _gather_evidence(self, position: int) -> notation.Evidence:
         column = self._columns[position]
         while not column.marks and (chunk := next(self._unseen, None)):
             for place, values in enumerate(chunk):
                 if place not in self._how.typed:
                     self._columns[place].add(values)
+        return column
+
+    def _decimal_mark(self, text: str, position: int) -> str:
+        column = self._gather_evidence(position)
         mark = notation.decimal_mark(text, column, self._columns, self._how.separator)
         if mark is None:
             line = next(line for line, row in _complete_rows(self._path, self._how) if row[position] == text)

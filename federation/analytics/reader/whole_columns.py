@@ -6,6 +6,7 @@ The rules are those by which a training reads a file. The other rows are read on
 from __future__ import annotations
 
 import collections
+import dataclasses
 from collections.abc import Callable, Collection, Iterator, Mapping
 from typing import Final
 
@@ -13,6 +14,8 @@ from federation.analytics.reader import dates_and_units, notation
 
 REMEMBERED_TEXTS: Final = 100_000
 """How many texts of a column are remembered, so that a repeated one is read only once."""
+_FAR_FACTOR: Final = 10
+"""A limit so many times below a column's mean may have a separator of thousands."""
 
 Scan = Callable[[Collection[str]], Iterator[Mapping[str, Collection[str]]]]
 """Takes the names of columns, and yields their texts for one part of the rows after another."""
@@ -40,10 +43,7 @@ class WholeColumns:
 
     def read_number(self, name: str, text: str) -> float | None:
         """Return a number such as 1.250. Raises: TwoMeanings."""
-        column = self._evidence[name]
-        while not column.marks and (part := next(self._unseen, None)) is not None:
-            for peer, texts in part.items():
-                self._evidence[peer].add(texts)
+        column = self._gather_evidence(name)
         mark = notation.decimal_mark(text, column, list(self._evidence.values()), self._separator)
         with_point, with_comma = notation.readings(text)
         if mark is None:
@@ -52,6 +52,23 @@ class WholeColumns:
                 "thousands, or with four decimals"
             )
         return with_point if mark == "." else with_comma
+
+    def read_limit(self, name: str, text: str, mean: float) -> float | None:
+        """Return the limit of a cell such as <1.005; None if it keeps two meanings.
+
+        mean: that of the training. It stands in for the whole numbers that a single row cannot show.
+        """
+        column = self._gather_evidence(name)
+        if abs(mean) > _FAR_FACTOR * min(abs(number or 0) for number in notation.readings(text)):
+            column = dataclasses.replace(column, has_whole_number=True)
+        return notation.read_limit(text, column, list(self._evidence.values()), self._separator)
+
+    def _gather_evidence(self, name: str) -> notation.Evidence:
+        column = self._evidence[name]
+        while not column.marks and (part := next(self._unseen, None)) is not None:
+            for peer, texts in part.items():
+                self._evidence[peer].add(texts)
+        return column
 
     def make_plain(self, name: str, text: str) -> str:
         """Return a date or a number with a unit in a form that needs no other cells. Raises: TwoMeanings."""

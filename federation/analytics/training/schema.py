@@ -30,7 +30,7 @@ import pydantic
 
 from federation.analytics import reading
 from federation.analytics import settings as table_settings
-from federation.analytics.reader import cells, censored, dates_and_units, times
+from federation.analytics.reader import cells, dates_and_units, times
 from federation.analytics.training import tasks
 from federation.apps.errors import NoResult, ShareableValueError
 
@@ -196,7 +196,7 @@ class Schema(pydantic.BaseModel):
         if name in self.cycles:
             return np.asarray(column.by_text(times.read_clock_days, np.nan))
         if self.censored == READS_LIMITS and name != self.label:
-            column = censored.read(column)
+            column = table.read_limits(name)
         if not column.texts:
             return column.numbers
         quantities = column.by_text(functools.partial(self.read_quantity, name), np.nan)

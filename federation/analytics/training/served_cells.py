@@ -250,10 +250,13 @@ class CellReader:
 
     def _read_limit(self, whole: whole_columns.WholeColumns, name: str, text: str, limit: str) -> _Meaning:
         """A model that has learned nothing about cells such as >300 must not score them as missing values."""
-        if self._schema.censored != READS_LIMITS or censored.is_unclear(text):
+        number = notation.number(limit)
+        if notation.has_two_meanings(limit):
+            number = whole.read_limit(name, limit, mean=self._schema.numbers[name][0])
+        if self._schema.censored != READS_LIMITS or (number is None and censored.is_unclear(text)):
             fault = f"{name} {text[:_SHOWN_CHARACTERS]!r} is a limit that this model cannot read"
             return _Meaning(None, error=f"{fault}; replace it with a number")
-        if (number := notation.number(limit)) is None:
+        if number is None:
             return self._read_text(whole, name, limit, refuses_words=True)
         about_signs = self._read_number(whole, name, limit)
         return about_signs if about_signs.error else _Meaning(number)

@@ -26,6 +26,7 @@ from federation.analytics.disclosure import columns as person_columns
 from federation.analytics.disclosure import limits, personal_columns
 from federation.analytics.reader import (
     batches,
+    censored,
     codebooks,
     dates_and_units,
     files,
@@ -98,6 +99,7 @@ class Partition:
             raise SimulationError(f"--partition {path}: the limit is {MAX_BYTES >> 30} GiB; use a sample")
         self._path, self._reporter, self._for_template = path, reporter, for_template
         self._shown_at, self._spellings = time.monotonic(), dict[int, dates_and_units.Spelling]()
+        self._settled_limits: dict[str, dict[str, float | None]] = {}
         with _explained():
             self._layout = row_reader.layout(path)
             self._check_header()
@@ -286,6 +288,7 @@ class Partition:
         table.columns = reading.columns_of(self._content, self._layout, named, table)
         if self._layout.kind != table_formats.PARQUET:
             self._settle_spellings(table.spellings)
+        self._settled_limits = table.settled_limits
         return table
 
     def _ask(self, table: reading.Table, *, is_private: bool) -> None:
@@ -375,13 +378,16 @@ class Partition:
     def _converter(self, position: int) -> Callable[[str], str] | None:
         """Return what a column's cells become in a part; None if they stay."""
         column, spelling = self._content.columns[position], self._spellings.get(position)
-        if self._content.is_plain[position] and spelling is None:
+        settled = self._settled_limits.get(self._layout.header[position].casefold(), {})
+        if self._content.is_plain[position] and spelling is None and not settled:
             return None
         is_numeric = (~np.isnan(column.numbers)).sum() >= column.text_counts.total()
         is_time = self._layout.header[position] == self.time
 
         def convert(cell: str) -> str:
             text = cell.strip()
+            if is_numeric and (limit := settled.get(text)) is not None:  # it must fit the numbers' new mark
+                return censored.write_with_point(text, limit)
             if spelling:
                 text = times.make_plain(text, spelling) if is_time else spelling.plain(text)
             return self._plain(text, position) if is_numeric else text

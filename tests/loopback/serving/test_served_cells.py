@@ -312,7 +312,7 @@ def score(model: table_models.TableModel, place: Path, *rows: dict) -> tuple[int
     ("cells", "error"),
     [
         *(({"load": gap}, "load has no value, but") for gap in ("", "NA", "none", "inf")),
-        ({"load": ">1,000"}, "load '>1,000' is a limit that this model cannot read"),
+        ({"load": ">1.000"}, "load '>1.000' is a limit that this model cannot read"),
         ({"load": "<2%"}, "load '2%' has %"),
         ({"mode": ""}, "mode has no value, but"),
         ({"heat": "warm"}, "heat 'warm' is not a number; correct it, or leave it empty"),

@@ -83,7 +83,9 @@ def test_a_private_project_gets_its_key_and_a_warning_about_other_units(
     assert "warning: Load is " in "".join(capsys.readouterr())
 
 
-@pytest.mark.parametrize(("options", "persons"), [({"edges": 2}, 40), ({"edges": 2}, 8), ({"by": "site"}, 40)])
+@pytest.mark.parametrize(
+    ("options", "persons"), [({"edges": 2}, 40), ({"edges": 2}, 8), ({"by": "site"}, 40)]
+)
 def test_a_repeated_patient_id_becomes_the_key_of_a_private_project(options: dict, persons: int) -> None:
     rows = [f"{'ab'[row % 2]},P{row % persons},{row % 7}.5,{row % 3 % 2}" for row in range(240)]
     Path("p.csv").write_text("\n".join(["site,Patient ID,crp,ill", *rows]))
@@ -100,6 +102,14 @@ def test_the_private_trainer_gets_no_limits() -> None:
     )
     with pytest.raises(hanse.Refused, match="cells such as >300 in crp"):
         hanse.new("t", partition="labs.csv", template="torch", private=True)
+
+
+@pytest.mark.parametrize(("cell", "in_part"), [(">1.000", ">1000"), ("<1,005", "<1.0050")])
+def test_a_limit_keeps_its_meaning_in_a_part_with_decimal_points(cell: str, in_part: str) -> None:
+    rows = [f"{row},5;{row % 2}" if row % 5 else f"{cell};1" for row in range(60)]
+    Path("labs.csv").write_text("\n".join(["crp;ill", *rows]))
+    parts = hanse.new("t", partition="labs.csv").glob("edges/*/data/*")
+    assert "".join(part.read_text() for part in parts).count(f"\n{in_part},") == 12
 
 
 def is_marked(*settings: str) -> bool:

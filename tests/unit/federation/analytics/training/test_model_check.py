@@ -15,7 +15,14 @@ from flwr.app import Message
 
 from federation.analytics import reading
 from federation.analytics.disclosure import training
-from federation.analytics.training import model_check, model_metrics, profiling, usage, validation
+from federation.analytics.training import (
+    model_check,
+    model_metrics,
+    profiling,
+    served_cells,
+    usage,
+    validation,
+)
 from federation.analytics.training.findings import Disagreement
 from federation.analytics.training.schema import Schema
 from federation.apps import owner_settings
@@ -129,7 +136,7 @@ FAHRENHEIT = [round(degrees * 1.8 + 32, 1) for degrees in normal(37.4, 0.9, 3)]
         ({"seen": [45352, 45429, 45473]}, "seen has ", 'ignore: "seen"'),
         ({"fever": [998, 999] * 6 + normal(37.4, 0.9)[12:]}, "998 in fever", 'gaps: "fever: 998, 999"'),
         (
-            {"Height": [">1,000", *normal(172, 10)[1:]]},
+            {"Height": [">1,000", *range(150, 200), *range(150, 219)], "fever": ["36,5", "38,5"]},
             "may be 1000 or 1",
             r'values: "Height: \">1,000=1000\""',
         ),
@@ -410,6 +417,38 @@ def test_a_limit_counts_as_its_number(tmp_path: Path, cells: list, limits: list,
     assert usage.document(profile, schema, federation.settings)["warnings"] == [
         f"crp has cells such as >300 or <5, which count as their limits: {len(cells)} at 2."
     ]
+
+
+@pytest.mark.parametrize(
+    ("cells", "numbers"),
+    [
+        (["<1.005", "1.010", "1.020", ">1.030"], [1.005, 1.01, 1.02, 1.03]),
+        ([">8.000", "0.950", "2.125"], [8, 0.95, 2.125]),
+        ([">1.000", "0,5", "980"], [1000, 0.5, 980]),
+        ([">1,000", "12.5", "980"], [1000, 12.5, 980]),
+    ],
+)
+def test_column_or_file_settle_a_limit_in_training_and_serving(
+    tmp_path: Path, cells: list, numbers: list
+) -> None:
+    write(tmp_path, "north", lab=cells)
+    federation = Federation(tmp_path)
+    schema, table = federation.train(), reading.read(tmp_path / "north", federation.settings)
+    assert schema.numbers_in(table, "lab")[: len(cells)].tolist() == numbers
+    assert schema.numbers["lab"][0] == pytest.approx(np.mean(numbers))
+    served, _ = served_cells.CellReader(schema, federation.settings, ()).read_request({"lab": cells})
+    assert served["lab"].tolist() == numbers
+
+
+def test_a_limit_beside_whole_numbers_is_not_taken_for_a_fraction(tmp_path: Path) -> None:
+    write(tmp_path, "north", lab=[">1.000", *range(200, 219)])
+    with pytest.raises(Disagreement, match="may be 1000 or 1"):
+        Federation(tmp_path).train()
+    write(tmp_path, "north", lab=range(200, 220))
+    federation = Federation(tmp_path)
+    reader = served_cells.CellReader(federation.train(), federation.settings, ())
+    with pytest.raises(ValueError, match="is a limit that this model cannot read"):
+        reader.read_request({"lab": [">1.000"]})
 
 
 def test_a_first_row_of_limits_is_no_row_of_units(tmp_path: Path) -> None:
