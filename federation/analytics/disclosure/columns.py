@@ -22,6 +22,8 @@ _SAMPLED_TEXTS: Final = 200
 _SHARE_OF_MEASUREMENTS: Final = 0.8
 """Half of the quarters, such as `1981 Q2`, look like numbers with a unit."""
 _CLOCK_TIME: Final = re.compile(r"\d\d?:\d\d(:\d\d)?([.,]\d+)? ?([ap]m|h|uhr)?", re.IGNORECASE)
+_BLOOD_PRESSURE: Final = re.compile(r"([6-9]\d|[12]\d\d) ?/ ?([3-9]\d|1[0-5]\d)( ?mm ?hg)?", re.IGNORECASE)
+"""Only plausible ones, because 123/24 may be the number of a case."""
 _CAMEL_CASE_ID: Final = re.compile(r".*[a-z](ID|Id|No|Nr|Number)")
 _LEAST_PERSONS: Final = 10
 """A column with a vague name and fewer values is no guess for the person: `subject` may be that of an exam.
@@ -87,12 +89,12 @@ def may_identify(title: str, column: cells.Column) -> bool:
 
 
 def are_measurements(texts: Collection[str]) -> bool:
-    """Whether nearly all texts are times of day or numbers with a unit, unlike the rooms 3a and 3b."""
+    """Whether nearly all texts are times of day, blood pressures or numbers with a unit, unlike room 3a."""
     sample = sorted(texts)[:: len(texts) // _SAMPLED_TEXTS + 1]
     units = [quantity[1] for text in sample if (quantity := dates_and_units.quantity(text))]
     is_named_unit = len(set(map(dates_and_units.unit_key, units))) == 1 or all(unit[1:] for unit in units)
-    clock_times = sum(bool(_CLOCK_TIME.fullmatch(text)) for text in sample)
-    return clock_times + (len(units) if is_named_unit else 0) > _SHARE_OF_MEASUREMENTS * len(sample)
+    readings = sum(bool(_CLOCK_TIME.fullmatch(text) or _BLOOD_PRESSURE.fullmatch(text)) for text in sample)
+    return readings + (len(units) if is_named_unit else 0) > _SHARE_OF_MEASUREMENTS * len(sample)
 
 
 def choose_person(

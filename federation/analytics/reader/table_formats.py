@@ -353,7 +353,8 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
             f"{title} has no row with the names of its columns above the data in its largest sheet; add one"
         )
     is_private = owner_settings.get_published().get(owner_settings.PRIVATE) is True
-    if _to_keys(sample[index][1]) in sheet.other_headers and not is_private:
+    keys = _to_keys(sample[index][1])
+    if any(_continues(keys, other) for other in sheet.other_headers) and not is_private:
         raise ContinuedSheet(title, _names(sample[index][1][: _width(sample[index][1])]))
     other_sheets = f"{sheet.other_sheets} other sheet{' is' if sheet.other_sheets == 1 else 's are'} not used"
     # With a semicolon as the separator, the text 1.250 alone does not show its decimal mark.
@@ -371,6 +372,11 @@ def _workbook_layout(path: Path, title: str, columns: Sequence[str]) -> Layout:
     return dataclasses.replace(
         table, left_out=(*table.left_out, stray), anonymous_left_out=(*table.anonymous_left_out, stray)
     )
+
+
+def _continues(keys: frozenset[str], other: frozenset[str]) -> bool:
+    """Whether another sheet has all columns, or lacks only one. Two shared names may be a lookup table's."""
+    return keys <= other or (other < keys and len(other) == len(keys) - 1 > 2)
 
 
 def _to_keys(row: Iterable[object]) -> frozenset[str]:

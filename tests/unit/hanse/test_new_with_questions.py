@@ -143,3 +143,11 @@ def test_a_second_sheet_with_the_same_header_is_refused_until_it_is_hidden() -> 
         hanse.new("t", partition="w.xlsx")
     saved_tables.write_workbook(Path("w.xlsx"), sheets | {"Form": [["age", "ill"]]}, hidden=["2024"])
     hanse.new("t", partition="w.xlsx")
+
+
+@pytest.mark.parametrize("header", [["age", "crp", "bmi", "ill", "remark"], ["age", "crp", "ill"]])
+def test_a_second_sheet_with_one_column_more_or_less_is_refused(header: list[str]) -> None:
+    first = [["age", "crp", "bmi", "ill"], *([row, row % 7, row % 5, row % 2] for row in range(40))]
+    saved_tables.write_workbook(Path("w.xlsx"), {"2023": first, "2024": [header, [1] * len(header)]})
+    with pytest.raises(hanse.Refused, match="hide all sheets but one"):
+        hanse.new("t", partition="w.xlsx")

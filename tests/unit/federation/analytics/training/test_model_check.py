@@ -313,6 +313,8 @@ def test_repeated_names_stay_at_the_edge_until_the_question_is_answered(tmp_path
         ({"dose": range(30)}, {}, False),
         ({"mass": [f"{grams} g" for grams in range(20)]}, {}, False),
         ({"began": [f"{hour}:30" for hour in range(24)]}, {}, False),
+        ({"bp": [f"{high}/{low}" for high in range(110, 160, 10) for low in (70, 80, 90)]}, {}, False),
+        ({"file": [f"{number}/24" for number in range(110, 125)]}, {}, True),
         ({"note": [f"note {row}" for row in range(ROWS)]}, {}, False),
         ({"who": RESIDENTS, "patient_id": range(ROWS)}, {}, False),
         ({"who": RESIDENTS, "customer_id": range(ROWS)}, {}, False),
