@@ -98,15 +98,9 @@ class HubSweep:
 
     def run(self, timeout: float | None, *, all_processors: bool) -> sweep_results.Results:
         """Run what `find_waits` has not found ended. timeout: of each run. Raises: Error."""
-        session, interruption = self._session, None
+        interruption = None
         try:
-            for number, run in enumerate(self._runs, 1):
-                if run.on_hub is not None and run.on_hub.has_ended:
-                    continue
-                session.note(f"{number} of {len(self._runs)}: {run.label} is {run.planned.full_name}")
-                # For a run that exists, this completes an upload that was interrupted.
-                session.run(submission.send, run.packed, all_processors=all_processors)
-                run.on_hub = session.run(trainings.follow, run.planned.full_name, timeout)
+            self._session.run(self._run_all, timeout, all_processors=all_processors)
         except Interrupted:
             interruption = Interrupted(
                 "interrupted; the current run continues on the hub. To start the others, repeat the command"
@@ -122,6 +116,15 @@ class HubSweep:
             if run.on_hub is not None and run.on_hub.has_ended
         ]
         return sweep_results.Results(tag, self._names, ended, interruption, is_simulated=False)
+
+    async def _run_all(self, session: Session, timeout: float | None, *, all_processors: bool) -> None:
+        for number, run in enumerate(self._runs, 1):
+            if run.on_hub is not None and run.on_hub.has_ended:
+                continue
+            session.note(f"{number} of {len(self._runs)}: {run.label} is {run.planned.full_name}")
+            # For a run that exists, this completes an upload that was interrupted.
+            await submission.send(session, run.packed, all_processors=all_processors)
+            run.on_hub = await trainings.follow(session, run.planned.full_name, timeout)
 
 
 def _list_unvaried(base: Training, new: Sequence[Training]) -> Iterator[str]:
