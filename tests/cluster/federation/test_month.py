@@ -214,7 +214,7 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
         interrupted.terminate()  # a shell's background jobs ignore Ctrl-C
         assert "repeat the command" in interrupted.stderr.read()
     table = month.type(sweep)
-    assert re.findall(r"(?m)^(0\.\d) +([\d.]+) .*Completed", table)[-1] == ("0.2", "12")
+    assert re.findall(r"(?m)^(0\.\d) +([\d.]+) .*Completed", table)[-1] == ("0.2", "12.00")
     assert len(clusters.get(HUB, "ft", "lab")) == 1 + 4
     too_much = "hanse apply month/handout --sweep lr=0.5,2.0 --set spec.app.runConfig.num-server-rounds=30"
     said = " ".join(month.type(f"! {too_much} </dev/null 2>&1").split())
