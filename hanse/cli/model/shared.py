@@ -64,7 +64,7 @@ def evaluate(
     is_completed = ended.phase == TrainingPhase.COMPLETED
     lines = trainings.ending(session, ended)
     if is_completed:
-        lines = [f"{name} at {ended.name}: {app_metrics.line(Record(ended).metrics)}"]
+        lines = [f"{name} has been evaluated: {app_metrics.line(Record(ended).metrics)}"]
         lines += evaluating.describe_sharing(ended) if share else []
         lines += [f"next    {session.command('report', started)}"]
     output.result(form, "\n".join(map(tables.plain, lines)), watch.summary(ended))

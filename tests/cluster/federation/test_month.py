@@ -239,7 +239,7 @@ def test_a_month_of_work(clusters: Clusters, site: machines.Site, tmp_path: Path
     month.take_file(LATE)
     with month.shells[HUB].typing(f"hanse models evaluate lab/month {LATE}", subprocess.PIPE) as evaluation:
         month.approve(LATE, name="lab/month-evaluation")
-        assert "loss 16.25" in evaluation.stdout.read()
+        assert "loss=16.25" in evaluation.stdout.read()
     assert "no shared model" in month.shells[LATE].type("hanse models fetch lab/month 2>&1 || true")
     command = f"hanse models evaluate lab/month {EARLY} {MACHINE} {LATE} --share"
     with month.shells[HUB].typing(command, subprocess.PIPE) as sharing:
