@@ -114,12 +114,13 @@ class FigureBasis:
         nodes = {"": set(phase.replies)}
         for node, reply in phase.replies.items():
             for loss, value in reply.losses.items():
-                nodes.setdefault(loss, set()).add(node)
-                if math.isfinite(value):
+                nodes.setdefault(loss, set())
+                if math.isfinite(value):  # one site's NaN must not hide the growth at the others
+                    nodes[loss].add(node)
                     phase.first_losses.setdefault((loss, node), (phase.round, value))
         if phase.first_round in (-1, phase.round):
             phase.first_round, phase.first_nodes = phase.round, nodes
-        if nodes == phase.first_nodes:
+        if nodes == phase.first_nodes and not self.list_undefined_losses(name):
             self.on_same_clusters.pop((phase.round, name), None)
             return
         courses = {loss: _compare(phase, loss, nodes[loss]) for loss in nodes if loss}

@@ -48,7 +48,7 @@ class Course(NamedTuple):
 
 
 Courses = Mapping[tuple[int, str], Mapping[str, Course]]
-"""By round and phase, and by loss. Only rounds that had other clusters than the phase's first are listed."""
+"""By round, phase and loss, for rounds with other clusters than the phase's first, or with a NaN at some."""
 
 
 def find(
@@ -70,9 +70,11 @@ def find(
     # Only the most telling phase that has a loss counts.
     series = next(filter(None, (_list_losses(by_phase[rank]) for rank in sorted(by_phase))), {})
     findings = {name: _judge(name, series[name], courses, has_first_model) for name in sorted(series)}
-    # A loss that was never finite neither shows a divergence nor speaks against it.
-    if any(
-        not finding and math.isfinite(_read(series[name][-1], name)) for name, finding in findings.items()
+    # A loss that was never finite, or is switched off, neither shows a divergence nor speaks against it.
+    last_values = {name: _read(series[name][-1], name) for name in series}
+    if not any(value >= HUGE for value in last_values.values()) and any(
+        not findings[name] and math.isfinite(value) and any(_read(entry, name) for entry in series[name])
+        for name, value in last_values.items()
     ):
         return None
     details = next((f"{name} {finding}" for name, finding in findings.items() if finding), "")

@@ -256,14 +256,18 @@ class ModelSaver:
         surplus = self._config.work_directory / written_files.SURPLUS_ARCHIVE
         try:
             packed = written_files.pack(self._app_directory, self._read_app_files(), archive)
-            if packed.left_out:
-                written_files.move_surplus(self._app_directory, packed, surplus)
         except (OSError, app_errors.AppError) as error:  # the model is worth more than these files
             log.warning("model stored without the ServerApp's files", error=str(error))
             self._about_files = f"The model is incomplete, because its files could not be packed: {error}"
             return {}, written_files.Packed()
-        written = ((archive, packed.sizes), (surplus, packed.left_out))
-        return {path.name: path for path, names in written if names}, packed
+        archives = {archive.name: archive} if packed.sizes else {}
+        if packed.left_out:
+            try:
+                written_files.move_surplus(self._app_directory, packed, surplus)
+                archives[surplus.name] = surplus
+            except OSError as error:
+                self._about_files = f"{packed.about_left_out()}, which could not be kept: {error}"
+        return archives, packed
 
     def _locate_history(self) -> dict[str, pathlib.Path]:
         """Return the file with the history of all rounds, if there is one."""

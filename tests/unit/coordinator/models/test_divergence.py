@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from coordinator.aggregator import figure_basis
 from coordinator.models import divergence
 from federation.api.statuses import ending_words
 from hanse.results import rankings, records, selection
@@ -55,6 +56,24 @@ def test_other_courses_have_not(metric: str, values: list[float | None], first_r
 def test_every_loss_must_have_grown(last: dict[str, float | None], has_diverged: bool) -> None:
     first = {"round": 1, "phase": "Evaluate", "values": {"loss": 3.59, "kl_loss": 0.001}}
     assert bool(divergence.find([first, first | {"round": 9, "values": last}])) == has_diverged
+
+
+def test_a_loss_that_is_switched_off_hides_no_divergence() -> None:
+    first = {"round": 1, "phase": "Evaluate", "values": {"loss": 3.59, "reg_loss": 0.0}}
+    assert divergence.find([first, first | {"round": 9, "values": {"loss": 4e15, "reg_loss": 0.0}}])
+    assert not divergence.find([first, first | {"round": 9, "values": {"loss": 1.0, "reg_loss": 0.0}}])
+
+
+@pytest.mark.parametrize(("last", "has_diverged"), [(4e15, True), (0.1, False)])
+def test_one_sites_nan_hides_no_growth_at_the_others(last: float, has_diverged: bool) -> None:
+    basis = figure_basis.FigureBasis()
+    for number, loss in ((1, 2.0), (2, last)):
+        basis.begin(number, "Evaluate", replaces=True)
+        for node, value in enumerate((loss, float("nan"))):
+            basis.note_reply("Evaluate", node, {"loss": value, "num-examples": 10}, is_filtered=False)
+        basis.assess(number, "Evaluate", ["loss"], members=2, has_late_members=False)
+    entries = [{"round": number, "phase": "Evaluate", "values": {"loss": None}} for number in (1, 2)]
+    assert bool(divergence.find(entries, basis.on_same_clusters)) == has_diverged
 
 
 def test_a_list_of_runs_does_not_compare_figures_of_other_clusters() -> None:
