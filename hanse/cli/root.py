@@ -39,7 +39,7 @@ _SECTIONS = {
         "watch": Entry("training.watch:watch", "Follow a training's progress until it ends.", connects=True),
         "logs": Entry("training.logs:show", "Show the logs of a simulation or a training.", connects=True),
         "trainings": Entry("training.trainings:app", "List, describe, pause, stop and delete trainings."),
-        "models": Entry("model.models:app", "Fetch, list, compare and delete trained models."),
+        "models": Entry("model.models:app", "Fetch, list, evaluate, compare and delete trained models."),
         "predict": Entry(
             "model.predict:predict",
             "Write the rows of a table with a model's predictions, as CSV.",

@@ -9,12 +9,12 @@ import contextlib
 import dataclasses
 import json
 import shutil
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from edge_agent.agent.owner import owner_report
 from federation.api.owner_rules import approvals
-from federation.kube import client
 from federation.system import durable
 from hanse.common.session.errors import Refused
 from hanse.results import earlier_runs
@@ -33,7 +33,7 @@ class Decisions:
     def locate_app(self, digest: str) -> Path:
         return owner_report.app_file(self.directory, digest)
 
-    def save(self, policies: Sequence[client.Object], apps: Path) -> None:
+    def save(self, policies: Sequence[Mapping[str, Any]], apps: Path) -> None:
         """apps: the agent's copies, which are removed with the run. Raises: OSError."""
         texts = {
             policy["metadata"]["name"]: text

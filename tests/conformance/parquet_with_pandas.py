@@ -61,7 +61,11 @@ def divide_for_edges(directory: pathlib.Path) -> list[pathlib.Path]:
     import hanse
 
     project = hanse.new(
-        directory / "study", partition=directory / "data/a.parquet", person="patient", label="smokes"
+        directory / "study",
+        partition=directory / "data/a.parquet",
+        person="patient",
+        time="none",
+        label="smokes",
     )
     return sorted(project.glob("edges/*/data/data.parquet"))
 

@@ -15,7 +15,6 @@ import shutil
 from collections.abc import Hashable, Iterable, Mapping
 from typing import NamedTuple
 
-import numpy as np
 import pydantic
 
 from federation.api.owner_rules import release
@@ -47,6 +46,8 @@ class ArrayForm(NamedTuple):
 
     @property
     def size_bytes(self) -> int:
+        import numpy as np  # `hanse simulate` starts its fork server without waiting for numpy
+
         return math.prod(self.shape) * np.dtype(self.dtype or "u1").itemsize
 
 

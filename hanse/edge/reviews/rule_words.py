@@ -200,6 +200,8 @@ def _release_details(terms: release.Release) -> Iterator[str]:
             f"The dataset must be private. A training spends at most epsilon {terms.epsilon} per "
             "person or row, as the dataset's spec.privacy.unit says."
         )
+    if terms.integer_metrics:
+        yield f"The values of {sentences.listed(terms.integer_metrics)} must be integers."
     if terms.replies_per_round:
         yield f"An approval covers {terms.replies_per_round:,} replies for each round that you reviewed."
     defaults = release.Release()

@@ -14,6 +14,7 @@ from edge_agent.gate import holds, local_certificates, routes
 from edge_agent.gate.filtering import approval_counts
 from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
+from federation.api.owner_rules import statements
 from federation.api.owner_rules.release import Release
 from federation.api.statuses.cluster_reasons import ClusterReason
 from federation.policy import aggregators, members
@@ -46,6 +47,10 @@ PROTECTIONS = {
     "release": Release(arrays=("weights",)),
     "approved_replies": 16,
     "approval": "a" * 64,
+    "allowance": 160,
+    "sharing": statements.Sharing(
+        project="lab/study", model=statements.SharedModel(training="study", maximum_bytes=9), run_config="{}"
+    ),
     "masks": members.Masks(),
     "attestation": aggregators.demand_of({}, 0),
     "privacy": budget.PrivateTraining.model_construct(),
@@ -54,7 +59,7 @@ PROTECTIONS = {
 NOT_FOR_THE_GATE = {
     *("limits", "other_rules", "queue", "signed_by", "verdict", "is_approved_by_name", "trusts_trainer"),
     *("hub_wheels", "setup", "maximum_replicas", "tls_secret", "idle_rule", "idle_obstacle"),
-    *("idle_limit_seconds", "is_simulated", "is_unchecked"),
+    *("idle_limit_seconds", "is_simulated", "is_unchecked", "approval_policy", "remaining_replies"),
 }
 
 

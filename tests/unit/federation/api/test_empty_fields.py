@@ -69,6 +69,8 @@ RULE = {
         "metrics": "Never",
         "metricNames": ["f1"],
         "eachRoundMetrics": ["f1"],
+        "integerMetrics": ["f1"],
+        "limitsFrom": "Approval",
         "metricDecimals": 1,
         "metricRecord": "m",
         "minimumExamples": 9,
@@ -84,6 +86,7 @@ RULE = {
     "approval": "Manual",
     "approvedWith": "lab/study",
 }
+LIMITS_FROM = ("rules", 0, "release", "limitsFrom")
 SPECS = {
     "EdgePolicy": {"publish": "Nothing", "rules": [RULE]},
     "EdgeDataset": {
@@ -183,7 +186,10 @@ def test_an_empty_value_is_refused_or_kept_and_never_counts_as_a_missing_protect
 @pytest.mark.parametrize("kind", SPECS)
 def test_a_missing_field_is_refused_or_has_the_stated_default_and_changes_no_other(kind: str) -> None:
     for place, field in fields(spec_schema(kind)):
-        without = changed(SPECS[kind], place)
+        # Under limitsFrom, a missing limit is the approved one; see test_projects.py.
+        is_limit = kind == "EdgePolicy" and place != LIMITS_FROM
+        spec = changed(SPECS[kind], LIMITS_FROM) if is_limit else SPECS[kind]
+        without = changed(spec, place)
         if (result := parsed(document(kind, without))) is None:
             continue
         value = functools.reduce(operator.getitem, place[:-1], result).get(place[-1])
@@ -192,7 +198,7 @@ def test_a_missing_field_is_refused_or_has_the_stated_default_and_changes_no_oth
         else:
             assert not value, place
         if kind == "EdgePolicy":
-            assert changed(result, place) == changed(SPECS[kind], place), place
+            assert changed(result, place) == changed(spec, place), place
 
 
 REQUEST = decision.Request(

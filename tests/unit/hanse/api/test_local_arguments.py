@@ -25,6 +25,7 @@ def read_project(directory: Path) -> dict[str, bytes]:
 
 
 STUDY = {"template": "study", "formula": "ill ~ age + sex", "family": "binomial"}
+ANSWERS = {"person": "none", "time": "none"}
 NEW = {
     "dirichlet": ({"label": "ill"}, 0.5),
     "label": ({}, "sex"),
@@ -48,7 +49,7 @@ def test_an_argument_of_new_acts_like_its_option(tmp_path: Path, name: str) -> N
     )
     (tmp_path / "rows.csv").write_text("\n".join(["patient,day,billed,age,sex,ill", *rows]))
     others, value = NEW[name]
-    others = {"partition": "rows.csv", "edges": 3, **others}
+    others = {"partition": "rows.csv", "edges": 3, **({} if "formula" in others else ANSWERS), **others}
     arguments = others | {name: value}
     options = (
         f"--{key.replace('models', 'model').replace('_', '-')}={text}" for key, text in arguments.items()

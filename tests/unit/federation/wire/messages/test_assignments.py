@@ -39,6 +39,7 @@ ASSIGNMENT = assignments.Assignment(
     discards_damaged_state=True,
     kept_metric="dice",
     round_seconds=600,
+    statement=f'{{"appDigest": "sha256:{"9f" * 32}"}}',
     packages=app_packages.Summary(("numpy",), 1000),
 )
 

@@ -59,6 +59,8 @@ EXAMPLES: list[tuple[dict[str, Any], str]] = [
     ({"release": {"repliesPerRound": 6}}, "6 replies for each round"),
     ({"release": {"metrics": "EachRound"}}, "leave in each round"),
     ({"release": {"metricNames": ["auc"]}}, "Metrics named auc"),
+    ({"release": {"integerMetrics": ["loss"]}}, "loss must be integers"),
+    ({"release": {"limitsFrom": "Approval"}}, "Only what you have approved"),
     ({"release": {"metricDecimals": 2}}, "2 decimal places"),
     ({"release": {"metricRecord": "scores"}}, "record named scores"),
     ({"release": {"minimumExamples": 30}}, "fewer than 30 examples"),
