@@ -478,9 +478,11 @@ def list_unaffected(verdicts: _Verdicts, training: str) -> list[approvals.Verdic
     The approvals of the training's project all go, because an earlier one would otherwise hold again. They
     stay only if the training has nothing but rejections, whose removal then ends their suspension.
     """
-    own = [verdict for verdict in verdicts if verdict.terms.training == training]
-    projects = {verdict.terms.project for verdict in own if verdict.result is approvals.Result.APPROVED}
-    if not own:  # it has run under the approval of another name
+    of_training = [verdict for verdict in verdicts if verdict.terms.training == training]
+    projects = {
+        verdict.terms.project for verdict in of_training if verdict.result is approvals.Result.APPROVED
+    }
+    if not of_training:  # it has run under the approval of another name
         named = {verdict.terms.project or "" for verdict in verdicts}
         projects = {
             max((name for name in named if approvals.is_in_project(training, name)), key=len, default="")
@@ -488,7 +490,7 @@ def list_unaffected(verdicts: _Verdicts, training: str) -> list[approvals.Verdic
     return [
         verdict
         for verdict in verdicts
-        if verdict not in own
+        if verdict not in of_training
         and not (
             verdict.result is approvals.Result.APPROVED
             and verdict.terms.project

@@ -66,6 +66,7 @@ AT_THE_GATE = {
     "release.eachRoundMetrics": GateLimit(
         ["loss"], lambda answer: "accuracy" not in answer.metrics, lax=_ACCURACY_IN_EACH_ROUND
     ),
+    "release.integerMetrics": GateLimit(["accuracy"]),
     "release.metricDecimals": GateLimit(1, lambda answer: answer.metrics["accuracy"] == 0.1),
     "release.metricRecord": GateLimit("scores", lambda answer: "metrics" not in answer.content),
     "release.maximumArrayBytes": GateLimit("1k"),
@@ -89,6 +90,9 @@ AT_THE_AGENT = {
     "limits.idleSeconds": (60, {"idle_seconds": 60}, {"idle_seconds": 61}),
     "limits.minimumExamples": (200, {}, {"dataset": "few"}),
 }
+
+OF_APPROVALS = {"release.limitsFrom"}
+"""These make a training wait. `test_approved_limits` has a second training and a change for them."""
 
 OF_MODEL_SERVERS = {"limits.replicas"}
 """These have neither trainings nor rounds. `test_agent` changes them while a model is served."""

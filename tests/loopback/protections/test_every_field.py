@@ -87,6 +87,7 @@ def test_each_limit_meets_a_second_training_and_a_change_in_a_round() -> None:
     fields = {name.removeprefix("rule.") for name in list_fields(policy.PolicyRule, "rule")}
     of_limits = {".".join(name.split(".")[:2]) for name in fields if name.startswith(("limits.", "release."))}
     listed = limits.AT_THE_GATE.keys() | limits.AT_THE_AGENT.keys() | limits.OF_MODEL_SERVERS
+    listed |= limits.OF_APPROVALS
     assert of_limits == listed, "add a row for each new limit to tests/loopback/protections/limits.py"
 
 

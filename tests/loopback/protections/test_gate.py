@@ -48,6 +48,12 @@ def test_changes_are_clipped_and_rounded(owned: OwnedEdge, weights: list, count:
     assert (answer.arrays["weights"], answer.arrays["count"][0]) == (pytest.approx(weights), count)
 
 
+@sets(rule={"release": {"integerMetrics": ["accuracy"]}})
+def test_a_fraction_in_an_integer_metric_stops_the_reply(owned: OwnedEdge) -> None:
+    (answer,) = train(owned)
+    assert answer.error and not answer.reply.header.has_content
+
+
 @sets(rule={"release": {"filters": [{"name": "shift", "settings": {"by": "10"}}]}})
 def test_an_installed_filter_gets_its_settings(
     owned: OwnedEdge, tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
