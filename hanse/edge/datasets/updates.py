@@ -184,7 +184,7 @@ def _with_removed_limits(old: Object, rule: Object) -> Object:
 def _merge_spec(old: Object, current: Object, new: Object, title: str, notes: list[str]) -> Object:
     if new.get("privacy") != old.get("privacy"):
         notes.append(f"the file proposes another privacy for {title}, which only you can change")
-    fixed = {field: current[field] for field in ("privacy", *_NOT_FROM_FILES) if field in current}
+    fixed: Object = {field: current[field] for field in ("privacy", *_NOT_FROM_FILES) if field in current}
     if "release" in current and "release" not in new:
         notes.append(f"the file has no egress policy for {title}; yours stays, unless you remove it yourself")
         fixed["release"] = current["release"]
