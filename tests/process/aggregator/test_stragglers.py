@@ -49,7 +49,8 @@ def test_a_round_takes_the_first_and_waits_for_nobody_else(
         "simulate", scenario_path.write(tmp_path / "scenario"), "-o", "json", environment=plan.environment
     )
 
-    counting.ended_as(run, undisturbed)
+    partial = [entry | {"coverage": {"members": 3, "replied": 2}} for entry in undisturbed["metrics"]]
+    counting.ended_as(run, undisturbed | {"metrics": partial})
     plan.assert_reached()
     counting.assert_no_call_repeated(signals)
     assert counting.calls(signals, STRAGGLER) == [("train-1", 0)]
