@@ -39,7 +39,6 @@ ASSIGNMENT = assignments.Assignment(
     discards_damaged_state=True,
     kept_metric="dice",
     round_seconds=600,
-    statement=f'{{"appDigest": "sha256:{"9f" * 32}"}}',
     packages=app_packages.Summary(("numpy",), 1000),
 )
 
@@ -47,9 +46,10 @@ ASSIGNMENT = assignments.Assignment(
 @pytest.mark.parametrize("client_app", [None, ASSIGNMENT.client_app], ids=["bundle", "installed"])
 def test_an_assignment_arrives_whole(client_app: str | None) -> None:
     """Every field has another value than its default, so that a conversion that forgets one is noticed."""
+    whole = dataclasses.replace(ASSIGNMENT, statement=f'{{"appDigest": "{ASSIGNMENT.app_digest}"}}')
     for field in dataclasses.fields(assignments.Assignment):
-        assert getattr(ASSIGNMENT, field.name) != field.default
-    sent = dataclasses.replace(ASSIGNMENT, client_app=client_app)
+        assert getattr(whole, field.name) != field.default
+    sent = dataclasses.replace(whole, client_app=client_app)
 
     assert assignments.from_wire(assignments.to_wire(sent)) == sent
 
