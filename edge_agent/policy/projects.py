@@ -99,7 +99,7 @@ def add_approval(
             return dataclasses.replace(
                 allowed, verdict=verdict, approval=verdict.id, allowance=verdict.allowance
             )
-    return _ask_owner(request, rule.policy, rule.name, obstacle)
+    return ask_owner(request, rule.policy, rule.name, obstacle)
 
 
 def count_runs(request: Request) -> int:
@@ -115,10 +115,11 @@ def ask_for_more(request: Request, allowed: Allowed, remaining: int | None, need
             f"other runs have left {max(remaining, 0):,} replies of the last one, and this run needs "
             f"{needed:,}"
         )
-    return _ask_owner(request, allowed.approval_policy, allowed.rule, cause)
+    return ask_owner(request, allowed.approval_policy, allowed.rule, cause)
 
 
-def _ask_owner(request: Request, policy: str, rule: str, cause: str) -> Waiting:
+def ask_owner(request: Request, policy: str, rule: str, cause: str) -> Waiting:
+    """Return the wait for an approval. cause: why the last one does not do; empty if there is none."""
     training = request.terms.training
     demand = (
         f"a new approval of {quote(training)}, because {cause}"

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 
-from edge_agent.policy import ceilings, findings, rules
+from edge_agent.policy import ceilings, findings, projects, rules
 from edge_agent.policy.decision import Allowed, Decision, Request, Waiting
 from federation.api import sentences
 from federation.api.owner_rules import approvals
@@ -59,10 +59,7 @@ def check_allowance(request: Request, allowed: Allowed, used_replies: int) -> De
     remaining = max((allowed.approved_replies or allowed.release.maximum_replies) - used_replies, 0)
     if (needed := statement.count_replies(request.rounds)) <= remaining:
         return allowed
-    training = request.terms.training
-    message = (
-        f"{findings.name_rule(allowed.rule, request.cluster)} requires a new approval of "
-        f"{findings.quote(training)}, because earlier runs have left {remaining:,} replies of the last one, "
-        f"and this run needs up to {needed:,}. The owner can give it with `hanse approve {training}`"
+    cause = (
+        f"earlier runs have left {remaining:,} replies of the last one, and this run needs up to {needed:,}"
     )
-    return Waiting(_Reason.APPROVAL_NEEDED, allowed.rule, None, message, allowed.policy, request.terms)
+    return projects.ask_owner(request, allowed.policy, allowed.rule, cause)

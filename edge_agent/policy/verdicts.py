@@ -118,7 +118,7 @@ def identify_approval(request: Request, verdict: approvals.Verdict | None) -> st
     Evaluations have their own count, so that a model service cannot use up the replies of its training. So
     does each comparison that the approval covers.
     """
-    occasion = request.terms.training if verdict is None else f"{verdict.terms.id} {verdict.at.timestamp()}"
+    occasion = request.terms.training if verdict is None else verdict.occasion
     if verdict is not None and verdict.terms.training != request.terms.training:
         occasion += f" {request.terms.training}"
     if request.use is Use.EVALUATION:

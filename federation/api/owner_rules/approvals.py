@@ -275,9 +275,14 @@ class Verdict(ApiModel):
     ledger: _Text | None = None
 
     @property
+    def occasion(self) -> str:
+        """A text that changes only if the owner decides again."""
+        return f"{self.terms.id} {self.at.timestamp()}"
+
+    @property
     def id(self) -> str:
-        """A digest that changes only if the owner decides again. The gate counts replies by it."""
-        return hashlib.sha256(f"{self.terms.id} {self.at.timestamp()}".encode()).hexdigest()
+        """The digest of `occasion`. The gate counts replies by it."""
+        return hashlib.sha256(self.occasion.encode()).hexdigest()
 
     @property
     def allowance(self) -> int:
