@@ -51,7 +51,6 @@ _LASTING = cluster_reasons.FAILED_REPLIES | {
 update is not made good by a successful evaluation.
 """
 
-_ABSENT = frozenset({reasons.ClusterState.LOST, reasons.ClusterState.LEFT, reasons.ClusterState.FAILED})
 _TRAIN = instructions.Phase.TRAIN
 _OF_REPLIES = frozenset({_TRAIN, instructions.Phase.EVALUATE, instructions.Phase.QUERY})
 
@@ -217,7 +216,7 @@ class Collector:
     def describe_members(self) -> list[str]:
         """Return a sentence about the members that have joined late or left early, if there are any."""
         with self._lock:
-            absent = {name for name, entry in self._clusters.items() if entry.state in _ABSENT}
+            absent = {name for name, entry in self._clusters.items() if entry.state in reasons.ABSENT}
             return self._attendance.describe(selected=self.selected_clusters, absent=absent)
 
     def on_cluster_report(self, report: instructions.ReportCluster, now: float) -> None:

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 
 from edge_agent.policy import rules
 from edge_agent.policy.decision import Request
+from federation.api.owner_rules import approvals
 
 RuleNames = tuple[tuple[str, str], ...]
 """The name of a policy and of its rule, for each rule."""
@@ -22,7 +23,7 @@ RuleNames = tuple[tuple[str, str], ...]
 def identify(request: Request) -> str:
     """Return a digest of a request's terms without its rounds, which a running training may raise."""
     run_config = json.loads(request.run_config)
-    run_config.pop("num-server-rounds", None)
+    run_config.pop(approvals.ROUNDS_KEY, None)
     return dataclasses.replace(request, rounds=0, run_config=json.dumps(run_config)).terms.id
 
 

@@ -135,8 +135,8 @@ def _describe_differences(items: Mapping[Topic, Sequence[str]], restored_files: 
 
 
 def _list(names: Sequence[str]) -> str:
-    shown = ", ".join(sentences.bounded(name, _NAME_CHARACTERS) for name in names[:SHOWN_ITEMS])
-    return f"{shown} and others" if len(names) > SHOWN_ITEMS else shown
+    listing = ", ".join(sentences.bounded(name, _NAME_CHARACTERS) for name in names[:SHOWN_ITEMS])
+    return f"{listing} and others" if len(names) > SHOWN_ITEMS else listing
 
 
 def _extend(items: Sequence[str], added: Iterable[str]) -> list[str]:

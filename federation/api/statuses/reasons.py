@@ -429,6 +429,9 @@ class ClusterState(Documented):
     COMPLETED = "Completed", "The cluster participated until the training ended."
 
 
+ABSENT: frozenset[str] = frozenset({ClusterState.LOST, ClusterState.LEFT, ClusterState.FAILED})
+"""The states of a member from which no reply is expected now."""
+
 CLIENT_IDLING: frozenset[str] = frozenset(
     {ClusterReason.CLIENT_IDLE, ClusterReason.CLIENT_WAKING, ClusterReason.CLIENT_KEPT_RUNNING}
 )

@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from federation.api import sentences
-from federation.api.owner_rules import settings, statements
+from federation.api.owner_rules import approvals, settings, statements
 from hanse.common.session.errors import Refused
 
 _SHOWN_CHARACTERS = 80
@@ -28,7 +28,7 @@ def parse(texts: Sequence[str], run_config: Mapping[str, Any]) -> dict[str, Any]
             name.removeprefix("spec.app.runConfig."),
             f"--vary {sentences.bounded(text, _SHOWN_CHARACTERS)}",
         )
-        if name == "num-server-rounds":
+        if name == approvals.ROUNDS_KEY:
             raise Refused(f"{option}: an approval covers any number of rounds anyway; omit it")
         if name not in run_config:
             raise Refused(

@@ -60,10 +60,13 @@ def _filter_by_name(selector: meta.LabelSelector, clusters: Sequence[str]) -> li
 
 
 def omits_reachable(
-    resource: Mapping[str, Any], selector: meta.LabelSelector, clusters: Sequence[str], others: Sequence[str]
+    resource: Mapping[str, Any],
+    selector: meta.LabelSelector,
+    clusters: Sequence[str],
+    other_clusters: Sequence[str],
 ) -> bool:
     """Whether a training of this module omits one of these clusters that a new one would select."""
-    reachable = _filter_by_name(_only(selector, clusters, others), clusters)
+    reachable = _filter_by_name(_only(selector, clusters, other_clusters), clusters)
     return len(filter_selected(resource, reachable)) < len(reachable)
 
 
@@ -71,7 +74,9 @@ def carries_weights(resource: Mapping[str, Any]) -> bool:
     return "from" in (resource["spec"].get("model") or {})
 
 
-def _only(selector: meta.LabelSelector, clusters: Sequence[str], others: Sequence[str]) -> meta.LabelSelector:
+def _only(
+    selector: meta.LabelSelector, clusters: Sequence[str], other_clusters: Sequence[str]
+) -> meta.LabelSelector:
     """Return a selector for these clusters, or for as many as its limits allow, and for none of the others.
 
     An evaluation must reach no other edge, where it could spend a privacy budget on a trial.
@@ -82,9 +87,9 @@ def _only(selector: meta.LabelSelector, clusters: Sequence[str], others: Sequenc
         labels = {**selector.match_labels, meta.CLUSTER_LABEL: min(clusters)}
         return selector.model_copy(update={"match_labels": labels})
     operator, groups = meta.SelectorOperator.IN, [sorted(clusters)[:size]]
-    if len(clusters) > size and len(others) <= size * free_expressions:
+    if len(clusters) > size and len(other_clusters) <= size * free_expressions:
         operator = meta.SelectorOperator.NOT_IN
-        groups = [list(others[start : start + size]) for start in range(0, len(others), size)]
+        groups = [list(other_clusters[start : start + size]) for start in range(0, len(other_clusters), size)]
     named = [
         meta.SelectorExpression(key=meta.CLUSTER_LABEL, operator=operator, values=tuple(group))
         for group in groups
@@ -102,7 +107,7 @@ def training(
     moment: float,
     sha256: str,
     *,
-    others: Sequence[str] = (),
+    other_clusters: Sequence[str] = (),
     with_weights: bool = True,
 ) -> dict[str, Any]:
     """Return the FederatedTraining that has edges evaluate and store a model.
@@ -112,7 +117,7 @@ def training(
     minimum: for how many edges it waits before it starts.
     moment: makes the name unique, because the record of a completed training belongs to its name.
     sha256: of the model's weights.
-    others: all other clusters of the federation.
+    other_clusters: all others of the federation.
     with_weights: False if the clusters have stored the model.
     """
     metadata, spec = owner["metadata"], derive_spec(trained["spec"])
@@ -126,7 +131,7 @@ def training(
         output["from"] = {"url": model.uri, "sha256": sha256}
     else:
         spec["strategy"]["parameters"] |= _NO_WEIGHTS
-    selector = _only(selector, clusters, others)
+    selector = _only(selector, clusters, other_clusters)
     minimum = min(minimum, len(_filter_by_name(selector, clusters)))
     spec["dataset"] = model.dataset or spec["dataset"]
     creator = (trained["metadata"].get("annotations") or {}).get(training_api.CREATOR_ANNOTATION)
