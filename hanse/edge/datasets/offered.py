@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
 from federation.api import dataset, policy
 from federation.api.text import yaml_text
 from federation.system import strict_paths
 from hanse.common.api_server import kube_api
+from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.edge import machine_access, machines
 from hanse.edge.datasets import updates
@@ -52,24 +55,36 @@ async def _find_on_cluster(session: Session, namespace: str, name: str) -> Offer
 
 
 def replace(session: Session, offered: Offered, update: updates.Update) -> None:
-    """Store an update. A standalone edge keeps the earlier file for its comments. Raises: Failed, OSError."""
+    """Store an update, unless the objects have been edited since `find`. Raises: Refused, Failed, OSError.
+
+    A standalone edge keeps the earlier file for its comments.
+    """
     if offered.file is None:
-        session.run(_replace_on_cluster, update)
+        session.run(_replace_on_cluster, offered, update)
         return
-    machine_access.write_for_agent(offered.file.with_suffix(".previous"), offered.file.read_text("utf-8-sig"))
+    text = offered.file.read_text("utf-8-sig")
+    _check_unedited(offered, list(yaml_text.documents(text, str(offered.file))))
+    machine_access.write_for_agent(offered.file.with_suffix(".previous"), text)
     machine_access.write_for_agent(offered.file, HEADER + yaml_text.dump(update.documents))
 
 
-async def _replace_on_cluster(session: Session, update: updates.Update) -> None:
+async def _replace_on_cluster(session: Session, offered: Offered, update: updates.Update) -> None:
     """The policy is first, because the dataset's annotation marks the update as done.
 
-    Each object is read again, because the agent has probably written its status while the owner was asked.
+    The objects are read again, because the agent has probably written their status while the owner was asked.
     """
-    data, rules = update.documents
-    for document in (rules, data):
-        metadata = document["metadata"]
-        stored = await session.api.get(document["kind"], metadata["name"], metadata["namespace"])
-        stored["metadata"]["annotations"] = (stored["metadata"].get("annotations") or {}) | updates.strip(
-            document
-        )["metadata"].get("annotations", {})
-        await session.api.replace(stored | {"spec": document["spec"]})
+    metadata = offered.documents[0]["metadata"]
+    stored = [await session.api.get(kind, metadata["name"], metadata["namespace"]) for kind in _KINDS]
+    _check_unedited(offered, stored)
+    for current, document in reversed(list(zip(stored, update.documents, strict=True))):
+        record = updates.strip(document)["metadata"].get("annotations", {})
+        current["metadata"]["annotations"] = (current["metadata"].get("annotations") or {}) | record
+        await session.api.replace(current | {"spec": document["spec"]})
+
+
+def _check_unedited(offered: Offered, documents: Sequence[Mapping[str, Any]]) -> None:
+    if [document.get("spec") for document in documents] != [found["spec"] for found in offered.documents]:
+        raise Refused(
+            "nothing was changed, because the dataset or its policy has been edited meanwhile; repeat the "
+            "command"
+        )

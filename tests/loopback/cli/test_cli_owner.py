@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from hanse.edge.datasets import proposals
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.edge.datasets import offered, proposals, updates
 from tests.fakes import terminal
 from tests.fakes.terminal import Terminal
 
@@ -75,6 +77,38 @@ def test_only_the_claim_of_an_interrupted_offer_is_used_again(
     unlabelled = {"metadata": {"labels": None}}
     cluster.do(lambda api: api.patch("PersistentVolumeClaim", "trial-data", namespace, unlabelled))
     assert "apps would read all its files" in offer(cluster, namespace, tmp_path, documents)
+
+
+def test_an_update_keeps_an_edit_that_was_made_while_the_owner_was_asked(
+    cluster: Terminal, namespace: str
+) -> None:
+    def propose(*columns: str) -> list[dict]:
+        return proposals.Proposal("trial", {"columns": {"allow": list(columns)}}, RULE).to_manifests()
+
+    def plan() -> tuple[offered.Offered, updates.Update]:
+        found = offered.find(session, None, namespace, "trial")
+        return found, updates.plan(found.documents, updates.record(propose("age", "zip", "crp")), {})
+
+    def read_columns() -> list[str]:
+        return cluster.get("EdgeDataset", "trial", namespace)["spec"]["columns"]["allow"]
+
+    session, documents = Session(kubeconfig=cluster.kubeconfig), propose("age", "zip")
+    documents[0]["metadata"]["annotations"] = {updates.ANNOTATION: updates.record(documents)}
+    cluster.put(*(item | {"metadata": item["metadata"] | {"namespace": namespace}} for item in documents))
+    shown = plan()
+    edit = {"spec": {"columns": {"allow": ["age"]}}}
+    cluster.do(lambda api: api.patch("EdgeDataset", "trial", namespace, edit))
+
+    with pytest.raises(Refused, match="edited meanwhile; repeat the command"):
+        offered.replace(session, *shown)
+    assert read_columns() == ["age"]
+
+    shown = plan()
+    approval = {"metadata": {"annotations": {"note": "approved meanwhile"}}}
+    cluster.do(lambda api: api.patch("EdgePolicy", "trial", namespace, approval))
+    offered.replace(session, *shown)
+    assert read_columns() == ["age", "crp"]
+    assert cluster.get("EdgePolicy", "trial", namespace)["metadata"]["annotations"]["note"]
 
 
 def test_keys_are_stored_beside_earlier_ones(cluster: Terminal, namespace: str) -> None:

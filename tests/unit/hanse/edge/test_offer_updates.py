@@ -2,10 +2,14 @@
 
 import copy
 import json
+from pathlib import Path
 
 import pytest
+import yaml
 
-from hanse.edge.datasets import proposals, updates
+from hanse.common.session.errors import Refused
+from hanse.common.session.session import Session
+from hanse.edge.datasets import offered, proposals, updates
 
 FIXED = {"arrays": ["a", "b"], "maximumArrayBytes": "8", "metrics": "EachRound", "metricNames": ["loss"]}
 RULE = {"name": "heart", "datasets": ["heart"], "approval": "Manual", "release": FIXED}
@@ -124,3 +128,17 @@ def test_no_file_removes_an_egress_policy() -> None:
 def test_without_a_record_the_owners_limit_on_metrics_stays() -> None:
     current = offer(propose(["age"], FIXED | {"metrics": "Never"}), has_record=False)
     assert take(current, propose(["age"], APPROVED))[1][0]["release"] == APPROVED | {"metrics": "Never"}
+
+
+def test_a_file_that_was_edited_while_the_owner_was_asked_stays(tmp_path: Path) -> None:
+    current, file = offer(propose(["age", "zip"])), tmp_path / "heart.yaml"
+    update = take(current, propose(["age", "zip", "crp"]))[2]
+    file.write_text(edited := yaml.safe_dump_all(offer(propose(["age"]))))
+
+    with pytest.raises(Refused, match="edited meanwhile"):
+        offered.replace(Session(), offered.Offered(current, file), update)
+    assert file.read_text() == edited
+
+    file.write_text(yaml.safe_dump_all(current))
+    offered.replace(Session(), offered.Offered(current, file), update)
+    assert next(yaml.safe_load_all(file.read_text()))["spec"]["columns"] == {"allow": ["age", "zip", "crp"]}
