@@ -28,14 +28,14 @@ class Shelf:
         listed = gate_programs.run(self.session, self.namespace, _PROGRAM, ["list"])["cards"]
         return {project: cards.without_history() | card for project, card in listed.items()}
 
+    def has_model(self, typed: str) -> bool:
+        """Whether a model has this name. Without a name: whether there is any."""
+        return any(not typed or _is_named(typed, *entry) for entry in self.list_cards().items())
+
     def find(self, typed: str) -> tuple[str, cards.Card]:
         """Return the project and the card for the name of a project or a training."""
         listed = self.list_cards()
-        matching = [
-            (project, card)
-            for project, card in listed.items()
-            if any(typed in (name, name.partition("/")[2]) for name in (project, card["training"]))
-        ]
+        matching = [(project, card) for project, card in listed.items() if _is_named(typed, project, card)]
         if len(matching) == 1:
             return matching[0]
         if not listed:
@@ -76,3 +76,7 @@ class Shelf:
 
     def delete(self, project: str) -> None:
         gate_programs.run(self.session, self.namespace, _PROGRAM, ["delete", project])
+
+
+def _is_named(typed: str, project: str, card: cards.Card) -> bool:
+    return any(typed in (name, name.partition("/")[2]) for name in (project, card["training"]))

@@ -123,7 +123,7 @@ def fetch(
 
 def _find_shelf(session: Session, typed: str, namespace: str) -> shared_models.Shelf | None:
     run = run_finder.exact(typed)
-    return None if run and earlier_runs.is_run(run) else shared.find_shelf(session, namespace)
+    return None if run and earlier_runs.is_run(run) else shared.find_shelf_to_read(session, namespace, typed)
 
 
 @app.command("list", connects=True)
@@ -172,7 +172,7 @@ def show(
     of_hub = session.command("models", "list", "-A")
     if listed:
         output.note(f"these are simulations; see the hub's models with: {of_hub}")
-    elif shelf := shared.find_shelf(session, hub_namespace):
+    elif shelf := shared.find_shelf_to_read(session, hub_namespace):
         shared.show(shelf, form)
         return
     else:

@@ -18,12 +18,14 @@ from hanse.cli.common import options, output, times
 from hanse.cli.training import watch
 from hanse.common.api_server import kube_api
 from hanse.common.display import tables
+from hanse.common.session.errors import Refused
 from hanse.common.session.session import Session
 from hanse.edge import access, machines, shared_models
 from hanse.hub import trainings
 from hanse.hub.storage import models
 from hanse.hub.submitting import evaluating
 from hanse.installation import edge_manifests
+from hanse.results import earlier_runs
 
 
 def evaluate(
@@ -72,13 +74,30 @@ def evaluate(
         raise typer.Exit(output.FAILED)
 
 
-def find_shelf(session: Session, namespace: str) -> shared_models.Shelf | None:
-    """Return the shared models, if the user works on a standalone edge or on a cluster that is no hub."""
+def find_shelf(session: Session, namespace: str, typed: str = "") -> shared_models.Shelf | None:
+    """Return the shared models, if the user works on a standalone edge or on a cluster that is no hub.
+
+    typed: a model's name. On a machine that also has a kubeconfig or simulations, the edge must have it.
+    """
     edge_namespace = edge_manifests.NAMESPACE if namespace == kube_api.HUB_NAMESPACE else namespace
     shelf = shared_models.Shelf(session, edge_namespace)
     if machines.find(session) is not None:
-        return shelf if not session.has_cluster() or shelf.list_cards() else None
+        return shelf if not _has_other_models(session) or shelf.has_model(typed) else None
     return shelf if session.has_cluster() and session.run(_is_edge) else None
+
+
+def find_shelf_to_read(session: Session, namespace: str, typed: str = "") -> shared_models.Shelf | None:
+    """Like `find_shelf`, but an edge that cannot be asked hides no model of a hub or a simulation."""
+    try:
+        return find_shelf(session, namespace, typed)
+    except Refused:
+        if _has_other_models(session):
+            return None
+        raise
+
+
+def _has_other_models(session: Session) -> bool:
+    return session.has_cluster() or bool(earlier_runs.below(earlier_runs.RUNS).directories)
 
 
 async def _is_edge(session: Session) -> bool:

@@ -99,7 +99,7 @@ def delete(
         hanse models delete cardiology/hospitals --version 20
     """
     session = options.session()
-    if not (versions or store) and (shelf := shared.find_shelf(session, hub_namespace)):
+    if not (versions or store) and (shelf := shared.find_shelf(session, hub_namespace, training)):
         shared.delete(shelf, training, form, yes=yes)
         return
     namespace, name = kube_api.namespaced(session.training_name(training, in_namespace))

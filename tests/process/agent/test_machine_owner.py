@@ -23,7 +23,7 @@ from hanse.common.session.session import Session
 from hanse.edge import access, machine_access, machines
 from hanse.edge.datasets import proposals
 from hanse.ui import owner_views
-from tests.process import federations
+from tests.process import federations, running
 from tests.process import machines as sites
 from tests.process.machines import TRAINING
 
@@ -230,3 +230,24 @@ def test_an_owner_takes_the_file_of_a_handout_and_the_other_owners_keys(place: P
             {"examples": 90},
         )
         assert policy["rules"] == [rule]
+
+
+def test_an_edge_on_the_machine_hides_no_simulated_model(place: Path) -> None:
+    scenario = sites.write_training(place / "scenario")
+    (work := place / "work").mkdir()
+    running.complete(work, "simulate", scenario)
+    with sites.federation(place, scenario) as (hub, site):
+        site.join(hub.invitation())
+
+        def fetch(target: str) -> np.ndarray:
+            environment = {machines.VARIABLE: str(site.directory)}
+            words = ("models", "fetch", federations.NAME, "--to", target)
+            run = running.complete(work, *words, environment=environment)
+            assert run.process.returncode == 0, run.stderr
+            return load_file(work / target / "model.safetensors")["bias"]
+
+        assert "this edge has no shared model" in site.hanse("models", "fetch", federations.NAME, status=2)
+        assert np.all(fetch("with-agent") == 1 + 2)
+        site.end()
+        assert "the agent does not run" in site.hanse("models", "fetch", federations.NAME, status=2)
+        assert np.all(fetch("without-agent") == 1 + 2)
