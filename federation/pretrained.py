@@ -2,6 +2,7 @@
 
     arrays = pretrained.to_arrays(model)     # what travels: an adapter, or the whole model
     pretrained.load_arrays(model, arrays)
+    model = pretrained.share(name, build, arrays)   # in its place, for one copy among simulated edges
     pretrained.save(model, tokenizer)        # in the ServerApp, before the first round
     pretrained.save_timm(model, arrays, classes)    # in its place, for a model of timm
 
@@ -21,12 +22,13 @@ import copy
 import importlib
 import json
 import logging
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from flwr.app import Array, ArrayRecord
 
+from federation import reused_models
 from federation.apps import lock as locks
 from federation.apps import pretrained_files, written_files
 
@@ -84,6 +86,26 @@ def load_arrays(model: Any, arrays: Mapping[str, Any]) -> None:
     # An adapter that Hanse 0.6.0 has stored lacks these, and must still load.
     if lacking := [name for name in _select_changing_base(model) if name not in arrays]:
         _log.warning("the arrays lack %s, which training changes; the model keeps its own values", lacking[0])
+
+
+def share(name: str, build: Callable[[], Any], arrays: Mapping[str, Any] | None = None) -> Any:
+    """Return this process's one model of a name, so that the simulated edges of a pool share its memory.
+
+    Call it for each message. It resets gradients, buffers, hooks and the layers' attributes.
+
+    Args:
+        name: Stands for all settings that `build` depends on.
+        build: Returns the model, on its device. It must not depend on an edge's data.
+        arrays: As for `load_arrays`. Without them, all parameters must be frozen.
+
+    Raises:
+        ValueError: An array is missing, or a parameter could keep what another edge has trained.
+    """
+    if name not in reused_models.by_name:
+        reused_models.by_name[name] = reused_models.ReusedModel(build())
+    model = reused_models.by_name[name]
+    model.reset(lambda network: None if arrays is None else load_arrays(network, arrays))
+    return model.network
 
 
 def _select_tensors(model: Any) -> dict[str, Any]:

@@ -26,7 +26,9 @@ from typing import Any, Final
 import numpy as np
 
 from edge_agent.client.state import module_variables
+from federation import reused_models
 from federation.flower import generators
+from hanse.simulation.pool import process_state
 
 MANY_ITEMS: Final = 100
 LONG_TEXT: Final = 10_000
@@ -45,10 +47,23 @@ _KEYED_BY_ARGUMENTS: Final = frozenset(
 are not searched: those of `cuda` alone would take longer than a small training's turn.
 """
 
+_WITH_LAZY_TABLES: Final = frozenset({"transformers", "peft", "timm"})
+"""These fill long tables of their own when they first load a model. An app can register its functions and
+classes with them, so they are still searched for code and for arrays.
+"""
+
 _PURE_CACHES: Final = sys.stdlib_module_names | _KEYED_BY_ARGUMENTS
 _CACHE: Final[Any] = type(functools.lru_cache(len))
 _ARRAY_PROTOCOLS: Final = ("__array__", "__arrow_c_stream__", "toarray")
-_OPAQUE: Final = (type, types.ModuleType, types.FrameType, logging.Logger, np.generic, *generators.KINDS)
+_OPAQUE: Final = (
+    type,
+    types.ModuleType,
+    types.FrameType,
+    logging.Logger,
+    np.generic,
+    *generators.KINDS,
+    process_state.ProcessState,  # the filter that the pool adds to a log handler leads to it
+)
 
 
 class LibraryData:
@@ -62,6 +77,7 @@ class LibraryData:
         self._constants: set[int] = set()
         """The ids of the data that libraries had before an app got a message."""
         self._searched_types: set[str | None] = set()
+        self._searched_models: set[str] = set()
 
     def find(self, message_type: str | None, is_own: Callable[[str], bool]) -> str:
         """Return which variable keeps something of this turn, as a clause; empty if none does.
@@ -77,15 +93,26 @@ class LibraryData:
             earlier = self._markers.get(module, {})
             markers = {name: module_variables.marker(value) for name, value in values.items()}
             self._markers[module] = markers
+            may_add_tables = is_new or module.partition(".")[0] in _WITH_LAZY_TABLES
             for name in values if searches_all else module_variables.changed(earlier, markers):
                 for item in _reachable(values[name], visited):
                     if _is_of_app(item, is_own):
                         return f"{name} keeps code of one edge's app"
                     if id(item) in self._constants or not (_is_array(item) or _is_large(item)):
                         continue
-                    if message_type is not None and (_is_array(item) or not is_new):
+                    if message_type is not None and (_is_array(item) or not may_add_tables):
                         return f"{name} keeps data between messages"
                     self._constants.add(id(item))
+        return self._find_in_shared_models(is_own)
+
+    def _find_in_shared_models(self, is_own: Callable[[str], bool]) -> str:
+        """A layer of the app's own class would read the first edge's variables in every turn."""
+        for name in reused_models.by_name.keys() - self._searched_models:
+            self._searched_models.add(name)
+            visited = set[int]()
+            for part in reused_models.by_name[name].list_lasting_parts():
+                if any(_is_of_app(item, is_own) for item in _reachable(part, visited)):
+                    return "a model of pretrained.share has a class or function of one edge's app"
         return ""
 
 

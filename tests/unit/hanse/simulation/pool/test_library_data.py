@@ -39,7 +39,7 @@ def imported() -> Iterator[Importer]:
         return module
 
     yield load
-    for name in ("shelf", "own_app"):
+    for name in ("shelf", "timm.shelf", "own_app"):
         sys.modules.pop(name, None)
 
 
@@ -118,6 +118,28 @@ def test_a_registry_with_the_apps_function_is_named(imported: Importer) -> None:
     imported("own_app", "import shelf\nshelf.by_name['load'] = lambda: 1")
 
     assert watcher.find(None, is_own) == "shelf.by_name keeps code of one edge's app"
+
+
+@pytest.mark.parametrize(
+    ("kept", "finding"),
+    [
+        ("list(range(500))", ""),
+        ("[*range(500), numpy.zeros(2)]", "timm.shelf.by_name keeps data between messages"),
+        ("[*range(500), lambda: 1]", "timm.shelf.by_name keeps code of one edge's app"),
+    ],
+)
+def test_a_model_library_may_fill_a_table_but_keep_no_array_or_code(
+    imported: Importer, monkeypatch: pytest.MonkeyPatch, kept: str, finding: str
+) -> None:
+    for name in [name for name in sys.modules if name.partition(".")[0] == "timm"]:
+        monkeypatch.delitem(sys.modules, name)
+    watcher = library_data.LibraryData()
+    shelf = imported("timm.shelf", TABLES)
+    assert watcher.find(None, is_own) == ""
+
+    shelf.by_name["models"] = imported("own_app", f"import numpy\nkept = {kept}").kept
+
+    assert watcher.find("train", is_own) == finding
 
 
 def test_counters_constants_and_the_apps_own_data_are_no_reason_to_leave(imported: Importer) -> None:
