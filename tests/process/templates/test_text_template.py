@@ -21,6 +21,17 @@ from tests.process.templates.pipelines import QUESTION, ask_pipeline
 
 pytestmark = [pytest.mark.process, pytest.mark.torch, pytest.mark.full, pytest.mark.timeout(1800)]
 
+PRINTS_ITS_MODEL = """
+import os
+
+plain_train = train
+
+
+def train(network, *arguments):
+    print("trains", os.getpid(), id(network), flush=True)
+    return plain_train(network, *arguments)
+"""
+
 
 def create(place: Path, kind: str, texts_at_d: int = 0, **columns: str) -> Path:
     """Return a project with the sites a, b and c. Its base model is a local folder, in bfloat16."""
@@ -113,3 +124,20 @@ def test_a_whole_language_model_resumes_exactly_and_has_a_report(tmp_path: Path)
     assert drilled.report["model"]["sha256"] == card["sha256"], drilled.diagnostics()
     type_command(tmp_path, "report", card["results"], "--no-alone")
     assert "can repeat its training texts" in (card["results"] / "report.html").read_text()
+
+
+def test_edges_that_take_turns_share_one_base_model_and_give_the_same_bytes(tmp_path: Path) -> None:
+    project = create(tmp_path, "bert", label="team")
+    with (project / "app/text/model.py").open("a") as file:
+        file.write(PRINTS_ITS_MODEL)
+    cards, models = {}, {}
+    for way in ("--pool", "--no-pool"):
+        (place := tmp_path / way.strip("-")).mkdir()
+        arguments = (project, way, "--set", "num-server-rounds=2")
+        run = running.simulate(place, *arguments, module="tests.process.one_core")
+        assert run.process.returncode == 0 and "leave the pool" not in run.stderr, run.diagnostics()
+        logs = Path(run.report["results"], "logs").glob("*.client.log")
+        models[way] = {name for log in logs for name in re.findall(r"trains \d+ \d+", log.read_text())}
+        cards[way] = run.report["model"]["sha256"]
+    assert cards["--pool"] == cards["--no-pool"]
+    assert (len(models["--pool"]), len(models["--no-pool"])) == (1, 3)

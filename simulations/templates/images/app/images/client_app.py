@@ -45,8 +45,7 @@ def train(message: Message, context: Context) -> Message:
     sides = [_read(node, context).training for node in nodes]
     targets = torch.cat([_to_targets(side, classes) for side in sides])
     if options.tunes_all:
-        classifier = network.load(options.base_model, len(classes))
-        pretrained.load_arrays(classifier, received)
+        classifier = network.share(options.base_model, len(classes), received)
         loaders = [loader for side in sides for loader in side.loaders]
         server_round = int(str(message.content["config"]["server-round"]))
         network.train(classifier, loaders, targets, options, server_round)
@@ -67,8 +66,7 @@ def evaluate(message: Message, context: Context) -> Message:
     options, received = Options.parse(context.run_config), message.content.array_records["arrays"]
     side, classes = _read(context.node_config, context).validation, labels.read(received)
     if options.tunes_all:
-        classifier = network.load(options.base_model, len(classes))
-        pretrained.load_arrays(classifier, received)
+        classifier = network.share(options.base_model, len(classes), received)
         probabilities = network.probabilities(classifier, side.loaders, options)
     else:
         probabilities = head.probabilities(head.unpack(received), side.features)

@@ -88,6 +88,7 @@ def _open_all(
 ) -> tuple[list[folders.Image], torch.Tensor, int]:
     """Return the images that can be read, their features, and how many are stretched."""
     readable, features, stretched = [], [], 0
+    extractor = None if options.tunes_all else network.share(options.base_model)
     for number, (path, name) in enumerate(files, start=1):
         try:
             with path.open("rb") as file:
@@ -97,8 +98,8 @@ def _open_all(
             continue
         readable.append((path, name))
         stretched += picture.is_stretched
-        if not options.tunes_all:
-            features.append(network.apply(network.load(options.base_model), [picture.image]))
+        if extractor is not None:
+            features.append(network.apply(extractor, [picture.image]))
         if number % FILES_BETWEEN_LINES == 0:
             print(f"{number:,} of {len(files):,} images read", flush=True)
     return readable, torch.cat(features) if features else torch.empty(len(readable), 0), stretched

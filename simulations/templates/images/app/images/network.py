@@ -1,6 +1,6 @@
 """The pretrained network of timm. It turns an image into features, or is trained as a whole."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
@@ -10,9 +10,11 @@ import timm
 import torch
 from PIL import Image
 
+from federation import pretrained
 from federation.apps.errors import NoResult
 from federation.tables.cells import Floats
 
+from . import determinism
 from .options import Options
 
 DEVICE = torch.device("cuda" if torch.cuda.is_available() else "cpu")
@@ -41,7 +43,17 @@ def load(base_model: str, class_count: int = 0) -> Any:
                 torch.nn.init.zeros_(parameter)  # a random layer would disturb the pretrained ones at first
     # The result's configuration tells transformers to prepare images as `_to_batch` does.
     network.pretrained_cfg |= {"crop_pct": 1.0, "crop_mode": "squash", "interpolation": "bicubic"}
-    return network.to(DEVICE).eval()
+    return network.to(DEVICE).eval().requires_grad_(class_count > 0)
+
+
+def share(base_model: str, class_count: int = 0, arrays: Mapping[str, Any] | None = None) -> Any:
+    """Return the network of `load` with the hub's arrays. Simulated edges that take turns share one copy."""
+    if hasattr(pretrained, "share"):  # an edge on Hanse 0.13.0 does not have it
+        return pretrained.share(f"{base_model} {class_count}", lambda: load(base_model, class_count), arrays)
+    network = load(base_model, class_count)
+    if arrays is not None:
+        pretrained.load_arrays(network, arrays)
+    return network
 
 
 def _find_last_layers(network: Any) -> dict[str, Any]:
@@ -89,6 +101,7 @@ def probabilities(network: Any, loaders: Sequence[Loader], options: Options) -> 
     return torch.cat(logits).softmax(dim=1).numpy()
 
 
+@determinism.required()
 def train(
     network: Any, loaders: Sequence[Loader], targets: torch.Tensor, options: Options, server_round: int
 ) -> None:
@@ -99,8 +112,12 @@ def train(
     batch_count = max(len(targets) // options.batch_size, 1)  # BatchNorm cannot use a last batch of one image
     for _ in range(options.epochs):
         for batch in torch.randperm(len(targets)).tensor_split(batch_count):
-            optimizer.zero_grad()
-            logits = network(_to_batch(network, [loaders[place]() for place in batch.tolist()]))
-            torch.nn.functional.cross_entropy(logits, targets[batch].to(DEVICE)).backward()
+            images = _to_batch(network, [loaders[place]() for place in batch.tolist()])
+            determinism.attempt(_compute_gradients, network, images, targets[batch].to(DEVICE))
             torch.nn.utils.clip_grad_norm_(network.parameters(), LARGEST_GRADIENT_NORM)
             optimizer.step()
+
+
+def _compute_gradients(network: Any, images: torch.Tensor, targets: torch.Tensor) -> None:
+    network.zero_grad()
+    torch.nn.functional.cross_entropy(network(images), targets).backward()

@@ -66,8 +66,11 @@ def evaluate(message: Message, context: Context) -> Message:
 
 
 def _receive(message: Message, options: Options) -> Any:
+    arrays = message.content.array_records["arrays"]
+    if hasattr(pretrained, "share"):  # an edge on Hanse 0.13.0 does not have it
+        return pretrained.share(repr(options), lambda: model.build(options), arrays)
     network = model.build(options)
-    pretrained.load_arrays(network, message.content.array_records["arrays"])
+    pretrained.load_arrays(network, arrays)
     return network
 
 

@@ -14,7 +14,7 @@ import transformers
 from federation.apps.errors import NoResult
 from federation.tables.cells import Floats
 
-from . import tokens
+from . import determinism, tokens
 from .options import Options
 
 DEVICE = torch.device("cuda" if torch.cuda.is_available() else "cpu")
@@ -124,6 +124,7 @@ def make_optimizer(network: Any, options: Options) -> Any:
     )
 
 
+@determinism.required()
 def train(network: Any, examples: Sequence[tokens.Example], options: Options, server_round: int) -> float:
     """Train in place, and return the mean loss. The learning rate falls to 0 over all rounds."""
     torch.manual_seed(options.seed + server_round)  # for the order and for dropout, so that a resume is exact
@@ -137,16 +138,21 @@ def train(network: Any, examples: Sequence[tokens.Example], options: Options, se
     for _ in range(options.epochs):
         shuffled = [examples[place] for place in torch.randperm(len(examples)).tolist()]
         for batch in _make_batches(shuffled, options):
-            optimizer.zero_grad()
-            loss = _run(network, batch).loss
-            loss.backward()
+            losses.append(determinism.attempt(_compute_gradients, network, batch))
             torch.nn.utils.clip_grad_norm_(_list_trained(network), LARGEST_GRADIENT_NORM)
             optimizer.step()
             schedule.step()
-            losses.append(loss.item())
             if len(losses) % STEPS_BETWEEN_LINES == 0:
                 print(f"round {server_round}: {len(losses) / steps:.0%} of the steps", flush=True)
     return float(np.mean(losses))
+
+
+def _compute_gradients(network: Any, batch: dict[str, torch.Tensor]) -> float:
+    """Return the loss."""
+    network.zero_grad()
+    loss = _run(network, batch).loss
+    loss.backward()
+    return float(loss.item())
 
 
 @torch.no_grad()
