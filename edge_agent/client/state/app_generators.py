@@ -38,6 +38,11 @@ class AppGenerators:
         """
         markers, app_generators = self._variables()
         global_states = randomness.generators()
+        if "cuda" in global_states:
+            # cuDNN has a hidden generator for the dropout in recurrent layers. Setting CUDA's state makes
+            # torch seed it again from that state, as it does after a restart and in a pool.
+            cuda = sys.modules["torch"].cuda
+            cuda.set_rng_state_all(cuda.get_rng_state_all())
         version, words, spare_normal = global_states["random"]
         global_states["random"] = version, np.array(words, np.uint32), spare_normal  # is encoded faster
         states = {

@@ -39,6 +39,15 @@ with script_seeds.repeat_draws(b"a" * 64):
 torch.cuda.init()
 print(of_device.initial_seed())
 """
+AFTER_A_MESSAGE = """
+from edge_agent.client.state import app_generators
+
+torch.cuda.init()
+before, states = of_device.get_state(), []
+torch.cuda.random.set_rng_state = lambda state, device: states.append(state)
+app_generators.AppGenerators(lambda name: False).read()
+print([state.tolist() for state in states] == [before.tolist()])
+"""
 
 
 def run_with_device(code: str) -> list[str]:
@@ -67,3 +76,8 @@ def test_a_script_that_sets_only_the_state_of_the_cpu_leaves_fresh_entropy(start
 @pytest.mark.parametrize("start", ["pass", "torch.cuda.init()"])
 def test_a_script_that_seeds_only_cuda_keeps_its_seed(start: str) -> None:
     assert run_with_device(ONE_LOAD.format(script=f"{start}; torch.cuda.manual_seed_all(7)")) == ["7"]
+
+
+def test_each_message_ends_by_setting_the_state_that_a_restart_would_set() -> None:
+    """Only then does cuDNN seed the hidden generator of its dropout again."""
+    assert run_with_device(AFTER_A_MESSAGE) == ["True"]
