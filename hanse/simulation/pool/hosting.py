@@ -336,6 +336,8 @@ def main() -> None:
     allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
     operating_system.stop_syncing()  # as in the agents' process
     tls.require()
+    # The workers and threads with which torch.compile would build its kernels outlast a turn.
+    os.environ.setdefault("TORCHINDUCTOR_COMPILE_THREADS", "1")
     edge_logs.configure("client")
     breakpoints.install(lambda: log.stem if (log := edge_logs.current.get()) else "a client")
     with pathlib.Path(sys.argv[1]).open("r+b") as file, randomness.watching():

@@ -208,6 +208,16 @@ loaders = {}
 atexit.register(loaders.clear)  # workers that are killed leave temporary files
 """
 
+COMPILES = """
+import os, tempfile
+
+tempfile.tempdir = os.path.dirname(__file__)  # for torch's cache
+import torch
+
+doubled = torch.compile(lambda values: values + values)
+compute = lambda function, value: function(doubled(torch.tensor(value / 2)).item())
+"""
+
 
 @pytest.mark.promise("An edge in a pool never trains on another edge's data")
 @pytest.mark.parametrize(
@@ -228,6 +238,7 @@ atexit.register(loaders.clear)  # workers that are killed leave temporary files
         pytest.param(
             USES_A_DATA_LOADER + "IS_KEPT = False\n", "take turns", id="loader", marks=pytest.mark.torch
         ),
+        pytest.param(COMPILES, "take turns", id="compile", marks=[pytest.mark.torch, pytest.mark.full]),
     ],
 )
 def test_what_a_library_keeps_serves_one_edge(tmp_path: Path, library: str, sentence: str) -> None:
