@@ -189,7 +189,9 @@ def _threads(plan: scenario.Scenario, options: Options) -> dict[str, str]:
 
 
 def arrange_edges(plan: scenario.Scenario, options: Options) -> pools.Layout:
-    requests = {name: client.gpus for name, client in plan.resolve_clients().items()}
+    clients = plan.resolve_clients()
+    requests = {name: client.gpus for name, client in clients.items()}
+    ranks = {name: client.processes for name, client in clients.items() if client.processes > 1}
     clients_per_gpu = options.request.clients_per_gpu if options.request else None
     return pools.arrange(
         _edges(plan, options),
@@ -197,8 +199,8 @@ def arrange_edges(plan: scenario.Scenario, options: Options) -> pools.Layout:
         wants_pool=options.request.pool if options.request else None,
         drilled={options.owned_edge, *(drill.edge.removesuffix(".gate") for drill in options.drills)},
         cores=operating_system.cores() // options.parallel_runs,
-        with_ranks=set(plan.list_edges_with_ranks()),
-        gpus=gpu_sharing.plan(requests, os.environ, clients_per_gpu, options.parallel_runs),
+        with_ranks=ranks,
+        gpus=gpu_sharing.plan(requests, os.environ, clients_per_gpu, options.parallel_runs, ranks),
     )
 
 

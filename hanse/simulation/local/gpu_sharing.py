@@ -55,6 +55,11 @@ class Sharing:
         }
 
     def describe(self) -> list[str]:
+        if not self.requests and self.devices:
+            return [
+                "the clients run on CPUs, because they ask for no GPU, and have more ranks than there are "
+                "GPUs"
+            ]
         if not self.requests:
             return []
         if not self.devices:
@@ -75,8 +80,12 @@ def plan(
     environment: Mapping[str, str],
     clients_per_gpu: int | None,
     parallel_runs: int,
+    ranks: Mapping[str, int],
 ) -> Sharing:
-    """Return a run's GPUs. If no client asks for one, each sees all of them. Raises: SimulationError."""
+    """Return a run's GPUs. If no client asks for one, each sees all of them, unless its ranks need more.
+
+    ranks: their number for each edge that has several. Raises: SimulationError.
+    """
     if clients_per_gpu is not None and clients_per_gpu < 1:
         raise SimulationError(f"--clients-per-gpu {clients_per_gpu}: give 1 or more")
     if not any(requests.values()):
@@ -85,13 +94,24 @@ def plan(
                 "--clients-per-gpu: no client asks for a GPU; add `nvidia.com/gpu: 1` to "
                 "spec.client.resources.limits"
             )
-        return NO_GPUS
-    variable, devices = _find_devices(environment)
+        if not ranks:
+            return NO_GPUS
+    variable, devices = find_devices(environment)
+    if not any(requests.values()):
+        return Sharing(variable, devices) if max(ranks.values()) > len(devices) else NO_GPUS
+    for edge, count in ranks.items():
+        if 0 < (granted := min(requests[edge], len(devices))) < count:
+            step = "ask for a GPU for each rank" if count <= len(devices) else f"set {variable}= to use CPUs"
+            raise SimulationError(
+                f"the client of {edge} has {count} ranks, but would see only {granted} GPU(s), and each rank "
+                f"needs its own; set spec.client.processes to {granted}, or {step}"
+            )
     slots = clients_per_gpu * len(devices) // parallel_runs if clients_per_gpu and devices else None
     return Sharing(variable, devices, {edge: count for edge, count in requests.items() if count}, slots)
 
 
-def _find_devices(environment: Mapping[str, str]) -> tuple[str, tuple[str, ...]]:
+def find_devices(environment: Mapping[str, str]) -> tuple[str, tuple[str, ...]]:
+    """Return the variable that selects GPUs, and the visible ones."""
     for variable in _VARIABLES:
         if variable in environment:
             entries = map(str.strip, environment[variable].split(","))

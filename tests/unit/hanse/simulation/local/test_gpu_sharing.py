@@ -18,7 +18,7 @@ TRAINING = FederatedTraining.model_validate(federations.training_manifest())
 
 def arrange(counts: list[int], bound: int | None = None, runs: int = 1, **changes: Any) -> pools.Layout:
     requests = {f"e{number}": count for number, count in enumerate(counts)}
-    gpus = gpu_sharing.plan(requests, {CUDA: "4,5,7,-1,2"}, bound, runs)
+    gpus = gpu_sharing.plan(requests, {CUDA: "4,5,7,-1,2"}, bound, runs, {})
     options: dict[str, Any] = {"wants_pool": None, "drilled": (), "cores": 64} | changes
     return pools.arrange([scenario.Edge(name, ()) for name in requests], TRAINING, gpus=gpus, **options)
 
@@ -56,10 +56,29 @@ def test_a_bound_that_cannot_hold_is_refused() -> None:
 
 def test_without_a_variable_the_driver_lists_the_gpus(tmp_path: Path) -> None:
     environment = {"PATH": str(tmp_path)}
-    assert "get none" in gpu_sharing.plan({"a": 1}, environment, 1, 1).describe()[0]
+    assert "get none" in gpu_sharing.plan({"a": 1}, environment, 1, 1, {}).describe()[0]
     (tmp_path / "nvidia-smi").write_text("#!/bin/sh\necho 0; echo 1\n")
     (tmp_path / "nvidia-smi").chmod(0o755)
-    assert gpu_sharing.plan({"a": 1}, environment, 1, 1).devices == ("0", "1")
+    assert gpu_sharing.plan({"a": 1}, environment, 1, 1, {}).devices == ("0", "1")
+
+
+def test_more_ranks_than_gpus_are_refused_until_a_step_is_taken() -> None:
+    with pytest.raises(SimulationError, match=f"processes to 1, or set {CUDA}= to use CPUs"):
+        gpu_sharing.plan({"a": 2}, {CUDA: "0"}, None, 1, {"a": 2})
+    assert gpu_sharing.plan({"a": 2}, {CUDA: "0"}, None, 1, {}).assign(["a"], 0) == {"a": {CUDA: "0"}}
+    assert gpu_sharing.plan({"a": 2}, {CUDA: ""}, None, 1, {"a": 2}).assign(["a"], 0) == {"a": {}}
+
+    with pytest.raises(SimulationError, match="or ask for a GPU for each rank"):
+        gpu_sharing.plan({"a": 1}, {CUDA: "0,1"}, None, 1, {"a": 2})
+    assert gpu_sharing.plan({"a": 2}, {CUDA: "0,1"}, None, 1, {"a": 2}).assign(["a"], 0)["a"][CUDA] == "0,1"
+
+
+def test_ranks_that_ask_for_no_gpu_see_none_unless_there_is_one_for_each() -> None:
+    too_few = gpu_sharing.plan({"a": 0}, {CUDA: "0"}, None, 1, {"a": 2})
+    assert too_few.assign(["a"], 0) == {"a": {CUDA: "-1"}} and "run on CPUs" in too_few.describe()[0]
+    for devices in ("", "0,1"):
+        unchanged = gpu_sharing.plan({"a": 0}, {CUDA: devices}, None, 1, {"a": 2})
+        assert unchanged.assign(["a"], 0) == {"a": {}} and not unchanged.describe()
 
 
 def test_settings_of_libraries_are_passed_on_but_no_credentials() -> None:
