@@ -20,8 +20,10 @@ from hanse.simulation.lab import choose, interface, programs, state
 from hanse.simulation.lab.bare import provider, system
 from hanse.simulation.lab.kind import provider as kind_provider
 from hanse.simulation.lab.kind import requirements
+from hanse.simulation.local import gpu_sharing, torch_check
 
 PROCESSES, CLUSTERS = "hanse simulate", "hanse lab, and simulate --on"
+GPUS = "simulations on a GPU"
 PROCESSES_BYTES = 64 * 1024**2
 CLUSTER_BYTES = int(1.5 * 1024**3)
 """The disk space for one cluster of a lab, including Hanse's images."""
@@ -45,6 +47,8 @@ def run_checks(variables: Mapping[str, str] = os.environ) -> list[Check]:
         python(sys.version_info[:3]),
         disk("temporary files", PROCESSES, PROCESSES_BYTES, Path(tempfile.gettempdir())),
     ]
+    if gpu_sharing.find_devices(variables)[1]:
+        checks.append(gpu(*torch_check.run()))
     missing = choose.inspect_machine()
     checks += providers(missing)
     if (
@@ -87,6 +91,11 @@ def python(version: Sequence[int]) -> Check:
     text = ".".join(map(str, version))
     to_do = "" if tuple(version) >= (3, 11) else "install Python 3.11 or newer"
     return Check("Python", PROCESSES, not to_do, text, to_do)
+
+
+def gpu(is_usable: bool, finding: str) -> Check:
+    to_do = "" if is_usable else "install a build of torch that fits the driver which `nvidia-smi` shows"
+    return Check("GPU", GPUS, is_usable, finding, to_do)
 
 
 def providers(missing: Mapping[interface.Provider, str]) -> list[Check]:
