@@ -20,7 +20,7 @@ from federation.api import sentences
 from federation.apps import bundle, config
 from federation.apps import lock as locks
 from hanse.apps import on_clusters
-from hanse.apps.checks import host_conflicts, public_data, script_checks, stray_files
+from hanse.apps.checks import host_conflicts, idle_gpus, public_data, script_checks, stray_files
 from hanse.apps.packages import locking, needs, resolver, stock_images
 from hanse.common.session.errors import Error, Refused
 from hanse.common.session.session import Session
@@ -72,6 +72,7 @@ def check(session: Session, app: Path, spec: Mapping[str, Any], *, is_pinned: bo
             *script_checks.notes(app, spec, promises_privacy=promises_privacy),
             *config.about_idle_keys(app, spec["app"].get("runConfig") or {}),
             *(host_conflicts.describe_newer_flower(app, stock_images.packages()["flwr"]) if place else ()),
+            *idle_gpus.describe(app, spec),
             *_unpacked_files(packed, files, spec),
             *(_undeclared_imports(app, files, lock) if place else ()),
             *(locking.remarks(lock, app) if lock else ()),

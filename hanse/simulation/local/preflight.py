@@ -27,7 +27,7 @@ from federation.apps import errors as app_errors
 from federation.apps import lock as locks
 from federation.system import scratch
 from federation.trust import identity as identities
-from hanse.apps.checks import probe, script_checks, stray_files
+from hanse.apps.checks import idle_gpus, probe, script_checks, stray_files
 from hanse.apps.importer import removed_api, sources
 from hanse.apps.packages import needs
 from hanse.apps.signatures import signature_files
@@ -173,8 +173,9 @@ def _about_app(directory: Path, scenario: Scenario) -> list[str]:
     promises_privacy = spec.privacy.differential_privacy is not None
     about_scripts = script_checks.notes(directory, promises_privacy=promises_privacy)
     idle = app_config.about_idle_keys(directory, spec.app.run_config)
+    idle_devices = idle_gpus.describe(directory, spec.manifest())
     about_files = bundle.about_left_out(packed), stray_files.describe(directory, packed)
-    return [note for note in (*about_files, *outdated, *about_scripts, *idle) if note]
+    return [note for note in (*about_files, *outdated, *about_scripts, *idle, *idle_devices) if note]
 
 
 def _without_namespace(scenario: Scenario) -> list[str]:
