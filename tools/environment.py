@@ -24,7 +24,7 @@ if sys.version_info < (3, 11):  # noqa: UP036 - that is the point of it
 
 if sys.version_info >= (3, 15):
     sys.exit(
-        "What Hanse needs is not there for Python 3.15 yet, and {} is Python {}.{}. Name one of 3.11 "
+        "Hanse's locks do not cover Python 3.15 yet, and {} is Python {}.{}. Name one of 3.11 "
         "to 3.14, for example: make PYTHON=python3.14".format(sys.executable, *sys.version_info[:2])
     )
 
