@@ -118,6 +118,7 @@ def kind_page(kind: str) -> str:
     """Return the page of one custom resource, with a table for each of its objects."""
     document = schema.generate(resources.KINDS[kind])
     parts = [f"# {kind}", document["description"]]
+    parts.append("A field of the spec can be updated at any time, unless its description says otherwise.")
     for part in ("spec", "status"):
         parts += _objects(document["properties"][part], part)
     return "\n\n".join(parts)
@@ -175,14 +176,15 @@ def _format_default(node: Mapping[str, Any], *, is_required: bool) -> str:
 
 
 def _describe_field(name: str, node: Mapping[str, Any], *, is_spec: bool, is_required: bool) -> str:
-    """Return a field's description without its default and bounds. In a spec, say when it may change."""
+    """Return a field's description without its default and bounds. In a spec, add any limit on updates."""
     whole = node["description"].removeprefix(f"{name} ")
     start = max(whole.rfind(rule.removesuffix(".")) for rule in meta.Change)
     text, change = whole[:start].rstrip(), whole[start:]
     if is_spec:
         for sentence in reversed(schema.describe_constraints(node, is_required=is_required)):
             text = text.removesuffix(f" {sentence}")
-        text = f"{text} *{change}*"
+        if change != meta.Change.ANY_TIME:
+            text = f"{text} *{change}*"
     text = re.sub(r"^(is|are) ", "", text)
     return text[:1].upper() + text[1:]
 
