@@ -14,6 +14,8 @@ import textwrap
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
+SLOPE_OF_START_PAGE = 2 - 2 * (1 - 0.5 * 1.3534) ** 5
+"""The model of start/train.md: five steps of 0.5 toward a slope of 2, where the mean of x * x is 1.3534."""
 _BLOCK = re.compile(
     r"(?:`(?P<path>[^`\n]+)`:\n\n)?^```(?P<language>\w*)\n(?P<fenced>(?s:.*?))^```$"
     r"|(?P<typed>(?:^ {4}.*\n)+)",

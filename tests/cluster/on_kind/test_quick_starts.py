@@ -12,10 +12,12 @@ from collections.abc import Iterable
 from typing import Any
 
 import pytest
+from safetensors.numpy import load_file
 
 from hanse.simulation.clusters import engine as simulation
 from tests.cluster import labs, manual
 from tests.cluster.manual import ROOT, Shell, blocks
+from tests.fakes import tutorials
 
 pytestmark = pytest.mark.full
 
@@ -139,6 +141,49 @@ def test_the_tutorial_for_kind_works_as_written(reader: Shell, provider: str) ->
     assert re.search(r"^cardiology +hospitals +Waiting .* 2/3 ", printed, re.MULTILINE)
     assert len(re.findall(r"^\S*(?:aggregator|client)\S* +1/1 +Running ", printed, re.MULTILINE)) == 2
     assert (reader.directory / "hospitals" / "model.safetensors").is_file()
+
+
+@pytest.mark.promise("The pages for the three roles train an app of the reader's own on a lab")
+def test_the_three_start_pages_train_an_app_on_a_lab(shell: Shell) -> None:
+    train, hub, edge = (f"start/{role}.md" for role in ("train", "hub", "edge"))
+    lab_up, _ = blocks(hub, "1. Install the hub")
+    invite, list_edges = blocks(hub, "3. Invite the edges")
+    select_edge, documented_join = blocks(edge, "1. Join")
+    (offer,) = blocks(edge, "2. Offer your data")
+    review, approve = blocks(edge, "3. Approve the training")
+    select_hub, apply = blocks(train, "4. Train on the edges")
+
+    shell.type("export PATH=$PWD/.venv/bin:$HOME/.cache/hanse/lab/bin:$PATH")
+    shell.type(*blocks(train, "1. Prepare your app"))
+    text = (ROOT / "docs" / train).read_text("utf-8")
+    for path, content in re.findall(r"`(my-app/\S+)`:\n\n```\w+\n(.*?)```", text, re.DOTALL):
+        (shell.directory / path).write_text(content)
+    shell.type(*blocks(train, "2. Simulate it"))
+    shell.type(*blocks(train, "3. Write a file for each owner"))
+
+    shell.type(lab_up)
+    shell.type(*blocks(hub, "2. Create a team"))
+    joins = re.findall(r"(?m)^hanse join .*", shell.type(invite))
+    assert manual.without_secrets(joins[0]) == manual.without_secrets(documented_join)
+    owners = [dataclasses.replace(shell) for _ in EDGES]
+    for number, (name, owner, join) in enumerate(zip(EDGES, owners, joins, strict=True), start=1):
+        commands = f"{select_edge}\n{offer}".replace("zurich", name).replace("edge-1", f"edge-{number}")
+        select, offer_data = commands.splitlines()
+        assert f"{name} joined: the hub issued" in owner.type(f"{select}\n{join} 2>&1")
+        owner.type(offer_data)
+    labs.wait_for(lambda: len(re.findall(r"Accepted +True", shell.type(list_edges))) == 2, "both edges")
+
+    shell.type(select_hub)
+    with shell.typing(apply) as applying:
+        for owner in owners:
+            labs.wait_for(lambda owner=owner: "lab/mine" in owner.type("hanse approve"), "the request")
+            owner.type(f"rm -rf review\n{review}\n{approve} --yes")
+        assert applying.wait() == 0
+    shell.type(*blocks(train, "5. Fetch the model"))
+
+    model = load_file(shell.directory / "trained/model.safetensors")
+    assert model["0"] == pytest.approx([tutorials.SLOPE_OF_START_PAGE])
+    assert "lab/mine" in owners[0].type(*blocks(edge, "4. See what has left"))
 
 
 def approve_at_edges(reader: Shell, owners: Iterable[Shell], commands: str) -> None:

@@ -51,3 +51,18 @@ def test_the_tutorial_for_pytorch_prints_what_its_page_shows(tmp_path: Path) -> 
     printed = "\n".join(follow("guide/pytorch-app.md", tmp_path))
     usual, slow = map(float, re.findall(r"^last round +accuracy (\S+)", printed, re.MULTILINE))
     assert usual > slow > 0.8
+
+
+@pytest.mark.promise("The page for data scientists works as written")
+def test_the_page_for_data_scientists_leads_to_a_handout(tmp_path: Path) -> None:
+    """The tests have their environment, and the steps that need a hub are in `test_quick_starts.py`."""
+    prelude = 'python3() { :; }; hanse() { case $1 in apply|models|lab) ;; *) command hanse "$@";; esac; }'
+    shown, printed = tutorials.follow("start/train.md", tmp_path, prelude)
+
+    assert set(shown) <= set(printed)
+    (model,) = tmp_path.glob("hanse-runs/*/model.safetensors")
+    assert load_file(model)["0"] == pytest.approx([tutorials.SLOPE_OF_START_PAGE])
+    hub, edge = ((tutorials.ROOT / f"docs/start/{role}.md").read_text("utf-8") for role in ("hub", "edge"))
+    assert re.search(r"hanse token create .*", "\n".join(printed))[0] in hub
+    data, file = re.search(r"hanse datasets offer mine (\S+) --from (\S+)", edge).groups()
+    assert (tmp_path / data / "data.csv").is_file() and (tmp_path / file).is_file()
