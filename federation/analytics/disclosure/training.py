@@ -4,6 +4,7 @@ An edge does not refuse a training for a rare input. It replaces the cell or lea
 
     a category of too few persons                     counts as a missing value
     missing values of too few, or an extreme number   get the column's usual value at this edge
+    the only person's number in a group               counts as a missing value, if sums of products leave
     too few persons whom the inputs set apart         the rows are left out, if sums of products leave
 
 No row is ever chosen by its label. An edge that dropped its few deaths would train on survivors, and the
@@ -29,7 +30,7 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.analytics import reading
-from federation.analytics.disclosure import blending
+from federation.analytics.disclosure import blending, lone_values
 from federation.analytics.disclosure.blending import GAP, StaysOut
 from federation.analytics.disclosure.blending import Cause as Cause  # the templates use it from here
 from federation.analytics.disclosure.limits import Withheld
@@ -237,7 +238,7 @@ class _Divider:
         least_rows = (1 - _MOST_SET_APART) * len(rows)
         while True:
             self._check_labels(table.rows(rows))
-            examples = self.to_examples(_blend(table.rows(rows), self.schema, changed))
+            examples = self.to_examples(self._blend_training(table.rows(rows), changed))
             # A wider model sends no products, and has more columns than rows anyway.
             is_wide = len(find_varying(examples.features)) > newton.MAXIMUM_COEFFICIENTS
             if is_wide or not self.sends_products:
@@ -253,6 +254,19 @@ class _Divider:
         if has_small_rest or self._labels_set_apart(table, examples):
             raise StaysOut(table, Cause.SET_APART)
         return examples
+
+    def _blend_training(self, table: reading.Table, changed: set[str]) -> reading.Table:
+        """Return these rows without rare cells and lone values. Hiding one value can expose another."""
+        table = _blend(table, self.schema, changed)
+        while self.sends_products and (
+            lone := lone_values.find(table, self.schema, shows_classes=self._shows_classes(table))
+        ):
+            hidden = {name: table[name].with_value(rows, None) for name, rows in lone.items()}
+            changed.update(hidden)
+            table = _blend(
+                dataclasses.replace(table, columns={**table.columns, **hidden}), self.schema, changed
+            )
+        return table
 
     def _labels_set_apart(self, table: reading.Table, examples: Examples) -> bool:
         """Whether the inputs give the label of all persons but a few."""
