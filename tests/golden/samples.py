@@ -79,6 +79,8 @@ FORMATS: Mapping[str, Evidence] = {
     "personal state": Evidence("0.12.0-personal", "personal-state/north.safetensors"),
     "the reason AgentTooOld": Evidence("0.12.0-objects", "objects.jsonl", "AgentTooOld"),
     "the reason GateMissing": Evidence("0.12.0-objects", "objects.jsonl", "GateMissing"),
+    "kept approvals": Evidence("0.13.0-kept-approval", "kept-approval.json", "cardiology"),
+    "audit archives": Evidence("0.13.0-audit-archive", "archive/head.json"),
 }
 """Each stored format, with its sample from the release that introduced it."""
 

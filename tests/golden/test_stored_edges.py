@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import math
+import types
 from pathlib import Path
 
 import pytest
 
+from edge_agent.agent.gate_control import begun_trainings
 from edge_agent.audit import privacy_records, verification
 from edge_agent.client.ranks import group
 from edge_agent.gate.filtering import approval_counts
+from edge_agent.policy import decision
 from edge_agent.policy.privacy import budget
 from federation.audit import files
 from hanse.edge import machines
@@ -95,6 +99,30 @@ def test_the_privacy_records_of_an_audit_log_add_up_to_the_budget(tmp_path: Path
 def test_an_approval_continues_its_count(tmp_path: Path) -> None:
     gate = samples.unpack("0.7.0-approval-counts", tmp_path) / "gate"
     assert approval_counts.count_message(gate, "0123456789abcdef" * 2, 1) == 3 + 1
+
+
+def test_a_kept_approval_holds_until_the_terms_change(tmp_path: Path) -> None:
+    sample = samples.unpack("0.13.0-kept-approval", tmp_path)
+    request = decision.Request(**json.loads((sample / "request.json").read_text()))
+    assignment = types.SimpleNamespace(uid="uid-1", name="tiny")
+
+    assert begun_trainings.find_kept_rules(sample / "gate", assignment, request) == (("cardiology", "old"),)
+    changed = dataclasses.replace(request, run_config='{"lr": 0.6}')
+    assert begun_trainings.find_kept_rules(sample / "gate", assignment, changed) == ()
+
+
+def test_an_audit_archive_verifies_and_the_edges_log_continues_it(tmp_path: Path) -> None:
+    sample = samples.unpack("0.13.0-audit-archive", tmp_path)
+    archive, log = sample / "archive", sample / "gate/audit"
+    result = terminal.hanse("audit", "verify", str(archive))
+    assert result.exit_code == 0, result.output
+
+    lines = list(files.lines([*files.segments(archive), *files.segments(log)]))
+    events = [json.loads(line) for line in dict.fromkeys(lines)]  # the edge keeps the archive's last line
+    key = verification.public_key((archive / "key.pub").read_text())
+    head = files.parse_head((log / "head.json").read_bytes())
+    assert verification.verify(list(dict.fromkeys(lines)), key, [head]).findings == []
+    assert sum("lab/study" in json.dumps(event) for event in events) == 3 + 2
 
 
 @pytest.mark.linux
