@@ -24,7 +24,7 @@ VARIABLE = "HANSE_CPU_INDEX"
 
 ANSWER_SECONDS = 3.0
 
-_SMALL, _WITH_CUDA = "about 0.2 GB, and fills 1 GB of disk", "about 3 GB, and fills 8 GB of disk"
+_SMALL, _WITH_CUDA = "about 0.2 GB, and fills 1 GB of disk", "about 3 GB, and fills 9 GB of disk"
 _TABLE = re.compile(r"^\[tool\.hanse\][ \t]*(#.*)?$", re.MULTILINE)
 
 
