@@ -50,6 +50,7 @@ from hanse.simulation.pool import (
     library_data,
     process_state,
     shared_arrays,
+    torch_compiler,
 )
 
 _log = logs.get_logger("hanse.simulation.pool.hosting")
@@ -160,6 +161,7 @@ class Host:
     def _take_turn(self, hosted: _HostedClient, work: Message | _Step) -> None:
         with hosted.in_turn, hosted.logged(), self._marked(hosted):
             try:
+                torch_compiler.allow_versions_for(len(self._clients))
                 if self._owner not in (None, hosted):
                     if work is _Step.IMPORT:
                         hosted.needs_process = self._why_owned
@@ -336,8 +338,7 @@ def main() -> None:
     allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
     operating_system.stop_syncing()  # as in the agents' process
     tls.require()
-    # The workers and threads with which torch.compile would build its kernels outlast a turn.
-    os.environ.setdefault("TORCHINDUCTOR_COMPILE_THREADS", "1")
+    torch_compiler.avoid_workers()
     edge_logs.configure("client")
     breakpoints.install(lambda: log.stem if (log := edge_logs.current.get()) else "a client")
     with pathlib.Path(sys.argv[1]).open("r+b") as file, randomness.watching():

@@ -218,6 +218,29 @@ doubled = torch.compile(lambda values: values + values)
 compute = lambda function, value: function(doubled(torch.tensor(value / 2)).item())
 """
 
+COMPILES_A_LAYER = """
+import os, tempfile
+
+tempfile.tempdir = os.path.dirname(__file__)  # for torch's cache
+import torch
+from flwr.app import Message, MetricRecord, RecordDict
+from flwr.clientapp import ClientApp
+
+app = ClientApp()
+
+
+class Layer(torch.nn.Module):
+    def forward(self, values):
+        return values + 1
+
+
+@app.train()
+def train(message, context):
+    torch.compile(torch.nn.Sequential(Layer()), backend="eager", fullgraph=True)(torch.ones(1))
+    reply = {"arrays": message.content["arrays"], "metrics": MetricRecord({"num-examples": 1})}
+    return Message(RecordDict(reply), reply_to=message)
+"""
+
 
 @pytest.mark.promise("An edge in a pool never trains on another edge's data")
 @pytest.mark.parametrize(
@@ -261,6 +284,15 @@ def test_what_a_library_keeps_serves_one_edge(tmp_path: Path, library: str, sent
     assert [{cluster.message for cluster in clusters.values()} for clusters in _replies(run)] == [{""}] * 3
     assert run.stderr.count(sentence) == 1
     assert ("leave the pool" in run.stderr) == ("keeps" in sentence)
+
+
+@pytest.mark.torch
+def test_more_edges_compile_their_own_layers_than_torch_allows_one_process(tmp_path: Path) -> None:
+    spec = _spec(10, **{"rounds": 1, "fraction-evaluate": 0.0, "wait-for": 10})
+    scenario = federations.SimulationFiles(federations.honest(10), spec, client_app=COMPILES_A_LAYER).write(
+        tmp_path / "scenario"
+    )
+    assert "leave the pool" not in _completed(tmp_path, scenario, "--pool").stderr
 
 
 def test_policies_and_errors_stay_with_their_edges(tmp_path: Path) -> None:
