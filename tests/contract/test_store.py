@@ -28,7 +28,7 @@ async def kubernetes_store(plane: controlplane.ControlPlane) -> AsyncIterator[st
         for kind in (KIND, "EdgeCluster"):
             for item in (await api.list(kind)).items:
                 metadata = item["metadata"]
-                await api.delete(kind, metadata["name"], metadata.get("namespace", ""))
+                await api.delete(kind, metadata["name"], metadata.get("namespace", ""), uid=metadata["uid"])
         yield api
 
 

@@ -340,3 +340,9 @@ def _apply_crds(plane: ControlPlane) -> None:
 def _established(crd: dict[str, object]) -> bool:
     conditions = (crd.get("status") or {}).get("conditions") or []  # type: ignore[attr-defined]
     return any(c["type"] == "Established" and c["status"] == "True" for c in conditions)
+
+
+async def discard_training(api: client.Client, name: str, namespace: str) -> None:
+    """Delete a training by its uid, as Hanse does, so that the policy hanse-keep-rounds admits it."""
+    training = await api.get("FederatedTraining", name, namespace)
+    await api.delete("FederatedTraining", name, namespace, uid=training["metadata"]["uid"])

@@ -131,7 +131,7 @@ class Scene:
         await asyncio.gather(*self.running.values(), return_exceptions=True)
         # Otherwise the next test's hub would wait for the aggregator of a running training.
         with contextlib.suppress(errors.NotFound):
-            await self.api.delete("FederatedTraining", "hospitals", self.namespace)
+            await controlplane.discard_training(self.api, "hospitals", self.namespace)
         with contextlib.suppress(errors.NotFound):
             await self.api.delete("EdgeCluster", self.cluster)
 

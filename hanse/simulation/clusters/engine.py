@@ -167,9 +167,12 @@ class Simulation:
     ) -> outcomes.Outcome:
         before, manifest = objects.hub(self._plan, names)
         namespace, name = manifest["metadata"]["namespace"], manifest["metadata"]["name"]
+        # A simulation starts over, even if an interrupted one has left rounds that no stored model has.
+        earlier = ("federatedtraining", "-n", namespace, f"--field-selector=metadata.name={name}")
         await lab_federation.kubectl(
-            labs.HUB, "delete", "federatedtraining", name, "-n", namespace, "--ignore-not-found"
+            labs.HUB, "annotate", *earlier, "--overwrite", "hanse.dev/may-delete=true"
         )
+        await lab_federation.kubectl(labs.HUB, "delete", *earlier)
         await lab_federation.apply(labs.HUB, before)
         self._view.start(f"applying the training {namespace}/{name}")
         async with contextlib.AsyncExitStack() as stack:

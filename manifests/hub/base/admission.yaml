@@ -411,6 +411,76 @@ spec:
   policyName: hanse-keep-models
   validationActions: [Deny]
 ---
+# A training's journal is deleted with it, and can be the only copy of its finished rounds. The variables repeat
+# `must_keep_journal` of coordinator/models/last_copy.py. A finalizer could not keep the rounds of a failed training,
+# and would block every deletion while the coordinator does not run.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: hanse-keep-rounds
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/part-of: hanse
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [hanse.dev]
+        apiVersions: ["*"]
+        resources: [federatedtrainings]
+        operations: [DELETE]
+  matchConditions:
+    # Hanse passes the uid of the training that it has checked or asked the user about, and so does the garbage
+    # collector. kubectl and GitOps tools delete by name.
+    - name: only-by-name
+      expression: request.?options.?preconditions.?uid.orValue("") == ""
+    - name: not-allowed
+      expression: oldObject.metadata.?annotations[?"hanse.dev/may-delete"].orValue("") != "true"
+  variables:
+    - name: current
+      expression: oldObject.?status.?round.?current.orValue(0)
+    - name: phase
+      expression: oldObject.?status.?phase.orValue("")
+    - name: ended
+      expression: variables.phase in ["Completed", "Failed", "Stopped"]
+    - name: retriable
+      expression: |-
+        variables.phase == "Failed" && has(oldObject.status.retry) && !oldObject.spec.?stop.orValue(false) &&
+        !oldObject.status.?conditions.orValue([]).exists(entry,
+        entry.type == "Failed" && entry.?reason.orValue("") == "JournalGone")
+    - name: earlier
+      expression: has(oldObject.status.earlierModel) && oldObject.status.earlierModel == oldObject.status.model
+    # The last round of the current run for which a model is stored.
+    - name: stored
+      expression: |-
+        !variables.ended || !has(oldObject.status.model) ||
+        (has(oldObject.status.run) && (variables.earlier || oldObject.status.model.round > variables.current)) ? 0 :
+        oldObject.spec.?model.?keep.hasValue() && !variables.earlier ? variables.current :
+        oldObject.status.model.round
+  validations:
+    - expression: |-
+        (variables.ended && !variables.retriable) || variables.stored >= variables.current - 1 ||
+        namespaceObject.?status.?phase.orValue("") == "Terminating"
+      messageExpression: >-
+        "this would delete finished rounds that no stored model has. To keep them, run `hanse trainings "
+        + (variables.ended ? "retry " : "stop ") + oldObject.metadata.namespace + "/" + oldObject.metadata.name
+        + "` and wait until the training has ended. To discard them, allow it with: kubectl -n "
+        + oldObject.metadata.namespace + " annotate ft " + oldObject.metadata.name + " hanse.dev/may-delete=true"
+      reason: Forbidden
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: hanse-keep-rounds
+  labels:
+    app.kubernetes.io/name: hanse
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/part-of: hanse
+spec:
+  policyName: hanse-keep-rounds
+  validationActions: [Deny]
+---
 # While the coordinator is installed, nobody deletes its namespace or definitions: all trainings would go with them.
 # Flux and Argo CD delete what an overlay no longer has. Argo CD applies this
 # policy before it deletes anything (sync-wave), as Flux always does.

@@ -56,7 +56,7 @@ def own_offers(clusters: Clusters) -> Iterator[None]:
     """Other files offer the hospitals' data too, at more edges and without masks."""
     clusters.withdraw_offers()
     yield
-    clusters.kubectl(HUB, "delete", "ft", "--all", "-n", NAMESPACE)
+    clusters.discard("--all", namespace=NAMESPACE)
     clusters.withdraw_offers()
 
 

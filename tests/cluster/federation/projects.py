@@ -84,7 +84,7 @@ class Project:
         """Return the SHA-256 of the model that one `hanse apply` leads to."""
         for edge in self.tables:
             self.offer(clusters, edge)
-        clusters.kubectl(HUB, "delete", "ft", self.name, "-n", NAMESPACE, "--ignore-not-found")
+        clusters.discard(self.name, namespace=NAMESPACE)
         hanse("apply", self.directory, "--no-watch", "--yes", "--kubeconfig", clusters.lab.kubeconfig(HUB))
         status = self._follow(clusters)
         assert status.get("phase") == "Completed", f"{json.dumps(status, indent=1)}\n{self._logs(clusters)}"

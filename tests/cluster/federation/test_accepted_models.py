@@ -106,6 +106,7 @@ def await_good_answers(clusters: Clusters, reason: str) -> None:
 @pytest.fixture(autouse=True)
 def _clean_up(clusters: Clusters) -> Iterator[None]:
     yield
+    clusters.allow_deletion(NAME, "-n", NAMESPACE)
     clusters.kubectl(HUB, "delete", "modelservice,ft", NAME, "-n", NAMESPACE, "--ignore-not-found")
     for edge in clusters.edges:
         clusters.kubectl(edge, "delete", "edgedataset,edgepolicy", NAME, "-n", "hanse", "--ignore-not-found")

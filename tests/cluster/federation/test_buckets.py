@@ -11,8 +11,8 @@ from collections.abc import Mapping
 import pytest
 
 from hanse.simulation.lab.bare import layout, network, provider
-from tests.cluster.federation import probes, trainings
-from tests.cluster.federation.trainings import HUB, Clusters, condition, eventually, of_cluster
+from tests.cluster.federation import probes
+from tests.cluster.federation.trainings import Clusters, condition, eventually, of_cluster
 from tests.fakes import s3
 from tests.process import federations
 
@@ -136,7 +136,7 @@ def test_a_data_set_comes_out_of_a_bucket_and_no_client_reaches_it(
             assert probes.probed(text) == {"training": []}
             assert clusters.ended(NAME)["phase"] == "Completed"
         finally:
-            clusters.kubectl(HUB, "delete", "ft", NAME, "-n", trainings.NAMESPACE, "--ignore-not-found")
+            clusters.discard(NAME)
             clusters.kubectl(edge, "delete", "edgedataset", NAME, "-n", "hanse")
             with contextlib.suppress(AssertionError):
                 clusters.kubectl(edge, "delete", "secret", SECRET, "-n", "hanse")

@@ -72,4 +72,4 @@ def test_a_client_image_that_is_nowhere_is_named(clusters: Clusters) -> None:
     assert waits["state"] == "Waiting"
     assert waits["message"].startswith("The image cannot be pulled: ")
     assert image in waits["message"]
-    clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+    clusters.discard(name)

@@ -61,7 +61,7 @@ def test_owners_rules_govern_the_comparison(clusters: Clusters, tmp_path: Path) 
     compared = [item for item in clusters.get(HUB, "ft", NAMESPACE) if NAME in item["metadata"]["name"]]
     assert all(trainings.over(item["status"]) for item in compared), "a refused baseline must not wait"
 
-    clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE)
+    clusters.discard(NAME, namespace=NAMESPACE)
     trainings.eventually(
         lambda: NAME not in clusters.kubectl(HUB, "get", "ft", "-n", NAMESPACE, "-o", "name"),
         "the end of the comparison's trainings",

@@ -48,10 +48,11 @@ def places(clusters: Clusters, kubectl: Path, tmp_path: Path) -> Iterator[dict[s
     (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump(overlay))
     (tmp_path / "service.yaml").write_text(yaml.safe_dump(AT_EDGES))
     hub = by_name[interface.HUB]
-    hub.kubectl("delete", "ft", TRAINING, "-n", NAMESPACE, "--ignore-not-found")
+    clusters.discard(TRAINING, namespace=NAMESPACE)
     hub.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
     hub.kubectl("apply", "--server-side", "--force-conflicts", "-k", str(tmp_path))
     yield by_name
+    clusters.allow_deletion(TRAINING, "-n", NAMESPACE)
     hub.kubectl("delete", "-k", str(tmp_path), "--ignore-not-found")
     for cluster in by_name.values():
         cluster.kubectl("delete", "namespace", LOAD, "--ignore-not-found")

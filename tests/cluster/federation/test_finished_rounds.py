@@ -172,4 +172,4 @@ def test_a_training_outlasts_an_edge_its_aggregator_its_store_and_its_failure(
     status = clusters.ended(NAME)
     assert (status["phase"], status["model"]["sha256"]) == ("Completed", expected_sha256), status
     assert not condition(status, "Diverged")
-    clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE)
+    clusters.discard(NAME, namespace=NAMESPACE)

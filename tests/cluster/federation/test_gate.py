@@ -111,7 +111,7 @@ def evidence(clusters: Clusters, bare: provider.Bare) -> Iterator[Evidence]:
                 )
             yield collect(clusters, edge, bare.node(HUB).cluster.directory)
         finally:
-            clusters.kubectl(HUB, "delete", "ft", GUARDED, CONTROL, "-n", trainings.NAMESPACE, check=False)
+            clusters.discard(GUARDED, CONTROL)
 
 
 class TestSmuggling:

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.cluster.federation import trainings
-from tests.cluster.federation.trainings import HUB, NAMESPACE, Clusters
+from tests.cluster.federation.trainings import NAMESPACE, Clusters
 
 pytestmark = [pytest.mark.cluster, pytest.mark.full]
 
@@ -55,7 +55,7 @@ def test_the_status_names_the_cause(clusters: Clusters, edge: str, rule: dict) -
             trainings.of_cluster(status, edge).get("reason") == "GpuNotUsable" or trainings.over(status)
         ),
     )
-    clusters.kubectl(HUB, "delete", "ft", name, "-n", NAMESPACE)
+    clusters.discard(name, namespace=NAMESPACE)
     entry = trainings.of_cluster(status, edge)
     assert entry.get("reason") == "GpuNotUsable" and "driver does not load" in entry["message"], status
     assert "model" not in status

@@ -43,7 +43,7 @@ def plan(clusters: Clusters) -> scenario.Scenario:
 @pytest.fixture(scope="module")
 def trained(clusters: Clusters, plan: scenario.Scenario) -> dict[str, object]:
     """The status of the training once it is over."""
-    clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE, "--ignore-not-found")
+    clusters.discard(NAME, namespace=NAMESPACE)
     for edge in plan.edges:
         clusters.apply(edge.name, *objects.edge(edge))
     before, training = objects.hub(plan)

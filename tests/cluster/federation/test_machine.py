@@ -91,7 +91,7 @@ def test_the_model_is_that_of_the_simulation(
             manifest["spec"]["nodeConfig"]["hold"] = 3
     site.declare("all", {"apiVersion": "v1", "kind": "List", "items": on_machine})
     clusters.apply(HUB, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": NAMESPACE}})
-    clusters.kubectl(HUB, "delete", "ft", "--all", "-n", NAMESPACE)
+    clusters.discard("--all", namespace=NAMESPACE)
 
     with contextlib.ExitStack() as stack:
         index = stack.enter_context(package_index.running())

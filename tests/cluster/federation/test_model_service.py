@@ -46,9 +46,11 @@ def hub(clusters: Clusters, kubectl: Path, tmp_path: Path) -> Iterator[labs.Clus
     """The hub's cluster with metrics-server. The owners of the edges offer their patients' data."""
     for edge in scenario.with_edges(scenario.read(HOSPITALS), len(clusters.edges)).edges:
         clusters.apply(edge.name, *objects.edge(edge))
+    clusters.discard(TRAINING, namespace=NAMESPACE)
     hub_cluster = labs.Cluster(interface.HUB, clusters.lab.kubeconfig(HUB), kubectl)
     with metrics_server.running(clusters.lab, hub_cluster, tmp_path):
         yield hub_cluster
+    clusters.allow_deletion(TRAINING, "-n", NAMESPACE)
     hub_cluster.kubectl("delete", "-k", str(REPOSITORY), "--ignore-not-found")
     hub_cluster.kubectl("delete", "pod", LOAD, "-n", NAMESPACE, "--ignore-not-found")
 
@@ -106,7 +108,6 @@ def test_replicas_follow_the_load(clusters: Clusters, hub: labs.Cluster) -> None
         secret("server-certificate", authority.server(own, dns=[HOST])),
         secret("client-certificate", authority.client(caller)),
     )
-    hub.kubectl("delete", "ft", TRAINING, "-n", NAMESPACE, "--ignore-not-found")
     hub.kubectl("apply", "--server-side", "--force-conflicts", "-k", str(REPOSITORY))
     service_spec = {
         "tls": {"secretName": "server-certificate"},

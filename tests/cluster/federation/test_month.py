@@ -103,7 +103,7 @@ def site(
         yield joined
     finally:
         joined.end()
-        clusters.kubectl(HUB, "delete", "ft", "--all", "-n", "lab")
+        clusters.discard("--all", namespace="lab")
         clusters.withdraw_offers()
         clusters.kubectl(HUB, "delete", "edgecluster", MACHINE, "--ignore-not-found")
 

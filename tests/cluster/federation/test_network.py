@@ -97,7 +97,7 @@ def test_an_app_reaches_the_gate_and_nothing_else(clusters: Clusters, bare: prov
         try:
             log = log_of(clusters, edge, "hanse", name)
         finally:
-            clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
+            clusters.discard(name)
     assert probes.probed(log) == {"import": [GATE], "training": [GATE]}
     assert "network is restricted" in log, "the client looked by itself"
     assert log.index("network is restricted") < log.index("PROBED"), "before it loaded the app"
@@ -154,7 +154,5 @@ def test_a_server_app_reaches_the_coordinator_and_nothing_else(
             log = log_of(clusters, HUB, trainings.NAMESPACE, name)
     finally:
         for training_name in (name, neighbour_name):
-            clusters.kubectl(
-                HUB, "delete", "ft", training_name, "-n", trainings.NAMESPACE, "--ignore-not-found"
-            )
+            clusters.discard(training_name)
     assert probes.probed(log) == {"import": [COORDINATOR], "training": [COORDINATOR]}

@@ -149,6 +149,7 @@ def test_a_hub_that_lost_its_objects_in_mid_round_continues_from_an_export(
     scale = ("-n", "hanse-system", "scale", "deployment/hanse-coordinator", "--replicas")
     clusters.kubectl(HUB, *scale, "0")
     eventually(lambda: not clusters.get(HUB, "pods", "hanse-system"), "the coordinator's end")
+    clusters.allow_deletion("--all", "-n", NAMESPACE)
     clusters.kubectl(HUB, "-n", NAMESPACE, "delete", "ft,jobs,pods,cm,edgeclusters", "--all")
     clusters.kubectl(
         HUB, "-n", "hanse-system", "delete", "secrets,cm", "-l", "app.kubernetes.io/managed-by=hanse"

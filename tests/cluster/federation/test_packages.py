@@ -46,7 +46,7 @@ def applied(clusters: Clusters, tmp_path_factory: pytest.TempPathFactory) -> str
     )
     place = tmp_path_factory.mktemp(NAME)
     write_app(place, len(allowing))
-    clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE, "--ignore-not-found")
+    clusters.discard(NAME, namespace=NAMESPACE)
     with package_index.running() as index:
         index.add("brought")
         done = subprocess.run(

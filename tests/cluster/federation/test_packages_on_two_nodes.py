@@ -69,7 +69,7 @@ def test_the_claim_for_packages_binds_on_the_node_of_the_data(clusters: Clusters
     command = [sys.executable, "-m", "hanse.cli.main", "apply", tmp_path, "--no-watch", "--yes"]
 
     def clear() -> None:
-        clusters.kubectl(HUB, "delete", "ft", NAME, "-n", NAMESPACE, "--ignore-not-found")
+        clusters.discard(NAME, namespace=NAMESPACE)
         for each in clusters.edges:
             clusters.kubectl(each, "delete", "edgedataset", NAME, "-n", "hanse", "--ignore-not-found")
         clusters.kubectl(

@@ -9,7 +9,7 @@ import pytest
 from federation.apps import bundle
 from tests.cluster.federation import trainings
 from tests.cluster.federation.private_tables import NAME, TABLE, declare, train
-from tests.cluster.federation.trainings import HUB, Clusters, eventually
+from tests.cluster.federation.trainings import Clusters, eventually
 from tests.fakes import private_data, trainers
 from tests.process import federations
 
@@ -68,7 +68,7 @@ def test_pods_see_only_their_part_and_the_budget_outlives_everything(clusters: C
     eventually(
         lambda: "client-private" not in kubectl("get", "pvc,jobs"), "the end of the copies and their claims"
     )
-    clusters.kubectl(HUB, "delete", "ft", NAME, renamed, "-n", trainings.NAMESPACE)
+    clusters.discard(NAME, renamed)
 
 
 @pytest.mark.promise("A reviewed trainer runs as one pod, with the owner's limits")
@@ -110,4 +110,4 @@ def test_a_reviewed_trainer_is_one_pod_that_gets_all_persons(clusters: Clusters)
     )
     assert clusters.ended(name)["phase"] == "Completed"
     eventually(lambda: kubectl("get", "edgedatasets", name).split()[-2:] == ["3", "0"], "the charges")
-    clusters.kubectl(HUB, "delete", "ft", name, "-n", trainings.NAMESPACE)
+    clusters.discard(name)

@@ -138,7 +138,7 @@ def test_an_edge_trains_on_its_export_and_a_new_one_renews_no_budget(
             lambda status: trainings.of_cluster(status, edge).get("state") in ("Refused", "Completed"),
         )
         assert trainings.of_cluster(status, edge)["reason"] == "PrivacyBudgetExceeded"
-    clusters.kubectl(trainings.HUB, "delete", "ft", "cohort", "-n", trainings.NAMESPACE)
+    clusters.discard("cohort")
     clusters.withdraw_offers()
     type_commands(
         "kubectl delete -k sql-export; kubectl -n hanse delete secret/cohort-database pvc/cohort-data"

@@ -57,6 +57,7 @@ def strict_clusters(clusters: Clusters) -> Iterator[None]:
         defaults = core("ConfigMap", "hanse-pod-defaults", namespace, data=settings)
         objects[cluster] = [defaults, *yaml.safe_load_all(ADMISSION)]
         clusters.apply(cluster, *objects[cluster])
+    clusters.allow_deletion("--all", "-A")
     clusters.kubectl(HUB, "delete", "ft", "--all", "-A")
     set_slots(1)
     yield
@@ -102,6 +103,7 @@ def test_two_teams_share_two_edges(clusters: Clusters, tmp_path: Path) -> None:
     eventually(lambda: not clusters.get(HUB, "ft", "lungs"), "the end of lungs/single and of its TTL")
     assert clusters.status("many-00", "heart")["phase"] == "Completed"
     clusters.until("many-01", lambda status: status["phase"] != "Waiting", "heart", every=2)
+    clusters.allow_deletion(f"--kubeconfig={heart}", "--all", "-n", "heart")
     clusters.kubectl(HUB, f"--kubeconfig={heart}", "delete", "ft", "--all", "-n", "heart")
 
     hanse("models", "lungs/single", "--to", tmp_path / "model", kubeconfig=lungs)

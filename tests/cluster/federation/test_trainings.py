@@ -56,7 +56,7 @@ def test_deleting_a_training_in_mid_round_leaves_nothing_on_any_edge(clusters: C
     clusters.train(name, rounds=50)
     clusters.in_round(name, 2)
     assert all(client_pods(clusters, edge, name) for edge in clusters.edges)
-    clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+    clusters.discard(name)
     for edge in clusters.edges:
         for kind in ("pods", "jobs", "secrets", "configmaps", "networkpolicies"):
             eventually(
@@ -247,7 +247,7 @@ def test_data_are_read_where_they_lie(clusters: Clusters, place: str, request: p
         assert status["phase"] == "Completed", status
         assert of_cluster(status, edge)["state"] == "Completed"
     finally:
-        clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+        clusters.discard(name)
         clusters.kubectl(edge, "delete", "edgedataset", name, "-n", "hanse")
         eventually(lambda: not client_pods(clusters, edge, name), "no client pod")
 
@@ -365,7 +365,7 @@ def test_deleting_does_not_wait_for_an_edge_that_is_cut_off(clusters: Clusters) 
     edge = clusters.edges[0]
     clusters.lab.cut(edge)
     try:
-        clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+        clusters.discard(name)
         assert client_pods(clusters, edge, name), "the edge that is cut off cannot know yet"
     finally:
         clusters.lab.restore(edge)
@@ -385,7 +385,7 @@ def test_a_client_that_no_node_takes_says_so_on_the_hub(clusters: Clusters) -> N
     edge = clusters.edges[0]
     status = clusters.until(name, lambda status: of_cluster(status, edge).get("reason") == "Unschedulable")
     assert re.search("cpu", of_cluster(status, edge)["message"], re.IGNORECASE)
-    clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+    clusters.discard(name)
 
 
 def test_why_no_node_takes_a_client_is_on_the_hub(clusters: Clusters) -> None:
@@ -403,7 +403,7 @@ def test_why_no_node_takes_a_client_is_on_the_hub(clusters: Clusters) -> None:
     scheduled = condition(pod["status"], "PodScheduled")
     assert (scheduled["status"], scheduled["reason"]) == ("False", "Unschedulable")
     clusters.until(name, lambda status: of_cluster(status, edge).get("state") in ("Training", "Reported"))
-    clusters.kubectl("hub", "delete", "ft", name, "-n", trainings.NAMESPACE)
+    clusters.discard(name)
 
 
 def unschedulable(clusters: Clusters, name: str, edge: str) -> trainings.Manifest | None:

@@ -162,7 +162,7 @@ class Clusters:
             "round": {"deadlineSeconds": 120},
         }
         self.apply(HUB, {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
-        self.kubectl(HUB, "delete", "ft", name, "-n", namespace, "--ignore-not-found")
+        self.discard(name, namespace=namespace)
         self.apply(HUB, app)
         spec = defaults | spec
         if spec["clusters"].get("minimum", 1) < len(self.edges):  # such a test lets an edge drop out
@@ -171,6 +171,17 @@ class Clusters:
         if labels:
             training["metadata"]["labels"] = dict(labels)
         self.apply(HUB, training)
+
+    def allow_deletion(self, *selection: str) -> None:
+        """Let kubectl delete these trainings, if they exist, with the rounds that no stored model has."""
+        self.kubectl(
+            HUB, "annotate", "ft", *selection, "--overwrite", "hanse.dev/may-delete=true", check=False
+        )
+
+    def discard(self, *selection: str, namespace: str = NAMESPACE) -> None:
+        """Delete trainings in any state. selection: their names, or `--all`."""
+        self.allow_deletion(*selection, "-n", namespace)
+        self.kubectl(HUB, "delete", "ft", *selection, "-n", namespace, "--ignore-not-found")
 
     def change(self, name: str, patch: Mapping[str, Any]) -> None:
         """Change a training, as `kubectl edit` would."""

@@ -1242,7 +1242,9 @@ def test_what_an_uninstalled_hub_and_edge_leave(bare: Terminal) -> None:
 
     bare.do(train)
 
-    assert "deleted" in run("delete", "federatedtrainings", "--all", "--all-namespaces")
+    every_training = ("federatedtrainings", "--all", "--all-namespaces")
+    run("annotate", *every_training, "--overwrite", "hanse.dev/may-delete=true")
+    assert "deleted" in run("delete", *every_training)
     run("delete", "-k", f"{hub}/lab")
     setup = ("delete", "--wait=false", "--ignore-not-found", "-k", f"{hub}/setup")
     while (

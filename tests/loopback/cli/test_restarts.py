@@ -15,7 +15,7 @@ from coordinator.operator.planning import runs
 from federation.api import training as training_api
 from federation.runtime import pods
 from tests.cluster.federation import editing
-from tests.fakes import waiting
+from tests.fakes import controlplane, waiting
 from tests.fakes.terminal import Terminal
 from tests.loopback.cli import hub_objects as roles
 from tests.loopback.cli.hub_objects import TEAM, THEN, TRAINING
@@ -78,7 +78,7 @@ class Tries:
 @pytest.fixture
 def tries(hub: Terminal, tmp_path: Path) -> Iterator[Tries]:
     yield Tries(hub, tmp_path)
-    hub.do(methodcaller("delete", TRAINING, "tides", TEAM))
+    hub.do(lambda api: controlplane.discard_training(api, "tides", TEAM))
     hub.do(methodcaller("delete_all", "ConfigMap", TEAM, labels="app.kubernetes.io/name=hanse"))
 
 

@@ -10,7 +10,7 @@ from federation.api import meta
 from federation.kube import client, errors, object_watch, stores
 from federation.wire import hanse_pb2 as pb
 from federation.wire.messages import offered
-from tests.fakes import resources
+from tests.fakes import controlplane, resources
 from tests.unit.federation.api import bad_trainings
 
 pytestmark = pytest.mark.controlplane
@@ -81,7 +81,7 @@ async def test_an_idle_store_makes_no_requests(api: client.Client, namespace: st
     changes = object_watch.follow(api, "FederatedTraining")
     while (await anext(changes)).type != object_watch.LISTED:
         pass
-    await api.delete("FederatedTraining", "hospitals", namespace)
+    await controlplane.discard_training(api, "hospitals", namespace)
     while (await anext(changes)).type != "DELETED":
         pass
     assert (api.requests["list"], api.requests["watch"]) == (1, 1)

@@ -21,7 +21,7 @@ from federation.api import service
 from federation.api.statuses import reasons, server_pods
 from federation.kube import client
 from federation.wire.messages import served_models as wire
-from tests.fakes import resources
+from tests.fakes import controlplane, resources
 
 pytestmark = [pytest.mark.controlplane, pytest.mark.asyncio]
 
@@ -130,7 +130,7 @@ async def scene(api: client.Client) -> AsyncIterator[Scene]:
     scene = Scene(api, "berlin", "zurich")
     yield scene
     for training in (await api.list("FederatedTraining", NAMESPACE)).items:
-        await api.delete("FederatedTraining", training["metadata"]["name"], NAMESPACE)
+        await controlplane.discard_training(api, training["metadata"]["name"], NAMESPACE)
     await api.delete("ModelService", "heart", NAMESPACE)
 
 

@@ -15,7 +15,7 @@ from coordinator.models import model_store
 from coordinator.operator.storage import cluster_objects, finished_records
 from federation.apps import bundle
 from hanse.apps import on_clusters
-from tests.fakes import resources, s3, stored_models, terminal
+from tests.fakes import controlplane, resources, s3, stored_models, terminal
 from tests.loopback.datasets import upload_node
 from tests.loopback.datasets.upload_node import NAMESPACE, Node
 
@@ -82,7 +82,7 @@ def test_models_on_a_claim_outlive_their_training(
     assert len(list(directory.iterdir())) == 3
     run(hub, *delete, "9")
     assert sorted(path.name for path in directory.iterdir()) == ["10", "11"]
-    hub.do(methodcaller("delete", "FederatedTraining", "next", NAMESPACE))
+    hub.do(lambda api: controlplane.discard_training(api, "next", NAMESPACE))
 
     for kind, spec, sentence in (
         ("FederatedTraining", SPEC | {"model": {"from": {"training": "gone"}}}, "training new starts from"),
@@ -105,7 +105,7 @@ def test_only_journals_and_apps_without_a_training_are_tidied(hub: terminal.Term
         deleted = json.loads(run(hub, "models", "tidy", "-n", NAMESPACE, "--yes", "-o", "json"))
     assert deleted["configMaps"] == ["old-app"] and hub.get("ConfigMap", "old-app", NAMESPACE) is None
     assert {path.name for path in (node.claim / ".journals").iterdir()} == {uid, "written"}
-    hub.do(methodcaller("delete", "FederatedTraining", "runs", NAMESPACE))
+    hub.do(lambda api: controlplane.discard_training(api, "runs", NAMESPACE))
 
 
 @pytest.mark.process
