@@ -10,11 +10,19 @@ import pytest
 
 from federation.analytics import reading
 from federation.analytics.disclosure import training
+from federation.analytics.settings import Settings
 from federation.analytics.training.schema import Schema
-from tests.unit.federation.analytics.test_disclosure_rules import read
 
 SECRET = 77.25
 NUMBERS = ("troponin", "other")
+
+
+def read(
+    directory: Path, lines: list[str], node_config: dict | None = None, **config: object
+) -> tuple[reading.Table, Settings]:
+    (directory / "a.csv").write_text("\n".join(lines))
+    settings = Settings.of(config, node_config or {})
+    return reading.read(directory, settings), settings
 
 
 def to_features(table: reading.Table, _: Schema) -> np.ndarray:
