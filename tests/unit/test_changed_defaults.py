@@ -34,6 +34,8 @@ TESTS_OF_0_14 = {
     "`fab-exclude`": "test_the_refusals_line_excludes_only_the_stray_files",
     "Remove the variable": "test_the_workspace_of_the_credentials_goes_with_each_request",
     "`dependencies`": "test_mcp_constrains_no_app",
+    "may-delete=true": "test_a_training_with_unstored_rounds_is_deleted_after_each_advised_step",
+    "`spec.client.processes` to": "test_more_ranks_than_gpus_are_refused_until_a_step_is_taken",
     "`knownMembers`": "test_a_new_edge_refuses_a_rule_without_known_members",
     "run on 0.13.0": "test_a_begun_training_continues_after_the_upgrade_and_a_restart",
 }
