@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import copy
+import functools
 import json
 import math
 import re
@@ -21,6 +23,7 @@ expand to ten billion values.
 MAXIMUM_OPEN_BRACKETS = 200
 
 _CHARACTERS_OF_A_VALUE = 100
+_LONGEST_CACHED = 8192
 _NO_SPACE = re.compile(r"[^ \t\r\n]")
 _PLAIN = {"str", "int", "float", "bool", "null", "merge"}
 
@@ -191,6 +194,10 @@ class Document(dict[str, Any]):
         super().__init__(content)
         self._node = node
 
+    def duplicate(self) -> Document:
+        """Return a copy that the caller may change."""
+        return Document(copy.deepcopy(dict(self)), self._node)
+
     def line(self, *path: str) -> int | None:
         """Return the line of the value under these keys, from 1; None if there is no such value."""
         node: yaml.Node | None = self._node
@@ -229,11 +236,18 @@ def documents(text: str, source: str) -> list[Document]:
     Raises: UnreadableManifest(source, line and problem) if it is neither, or a document is not a mapping.
     """
     try:
+        if len(text) <= _LONGEST_CACHED:
+            return [document.duplicate() for document in _cached_documents(text, source)]
         return _yaml_documents(text, source)
     except UnreadableManifest:
         if (converted := _json_as_yaml(text)) is None:
             raise
     return _yaml_documents(converted, source)
+
+
+@functools.lru_cache(maxsize=16)  # the edges of a simulation often have equal files
+def _cached_documents(text: str, source: str) -> list[Document]:
+    return _yaml_documents(text, source)
 
 
 def _json_as_yaml(text: str) -> str | None:

@@ -114,3 +114,11 @@ def test_any_text_is_json_or_gets_a_sentence(text: str) -> None:
     except errors.UnreadableManifest:
         return
     assert json.loads(json.dumps(documents, allow_nan=False)) == documents
+
+
+def test_a_changed_document_does_not_change_the_next_reading() -> None:
+    text = "spec:\n  paths: [data]\n"
+    yaml_text.documents(text, "dataset.yaml")[0]["spec"]["paths"].append("other")
+    (document,) = yaml_text.documents(text, "dataset.yaml")
+    assert document == {"spec": {"paths": ["data"]}}
+    assert document.line("spec", "paths") == 2
