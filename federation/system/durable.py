@@ -28,6 +28,8 @@ MOST_SEPARATE_SYNCS = 64
 
 def sync(path: pathlib.Path) -> None:
     """Block until a file's content, or the names in a directory, are on the disk. Raises: OSError."""
+    if not operating_system.is_syncing():
+        return
     descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC | os.O_NONBLOCK)  # do not wait for a pipe
     try:
         if (
@@ -47,6 +49,8 @@ def sync(path: pathlib.Path) -> None:
 
 def sync_several(root: pathlib.Path, paths: Collection[pathlib.Path]) -> None:
     """Sync files and directories that are in `root`, unless they are gone. Raises: OSError."""
+    if not operating_system.is_syncing():
+        return
     if len(paths) > MOST_SEPARATE_SYNCS and operating_system.sync_tree(root):
         return
     try:
@@ -61,6 +65,8 @@ def sync_several(root: pathlib.Path, paths: Collection[pathlib.Path]) -> None:
 
 def sync_directory(root: pathlib.Path) -> None:
     """Sync a directory with all files and directories below it. Raises: OSError."""
+    if not operating_system.is_syncing():
+        return
     below = (path for path in root.rglob("*") if not path.is_symlink())
     first = list(itertools.islice(below, MOST_SEPARATE_SYNCS))
     if len(first) < MOST_SEPARATE_SYNCS or not operating_system.sync_tree(root):

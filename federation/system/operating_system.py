@@ -81,6 +81,10 @@ def stop_syncing() -> None:
     _is_syncing = False
 
 
+def is_syncing() -> bool:
+    return _is_syncing
+
+
 def sync(descriptor: int) -> None:
     """Block until a file's content, or the names in a directory, are on the disk. Raises: OSError.
 

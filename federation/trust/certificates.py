@@ -63,6 +63,11 @@ def load(pem: bytes) -> list[x509.Certificate]:
 
     Raises: InvalidCertificate if there is none, one is damaged, or there are more than MAXIMUM_CHAIN_LENGTH.
     """
+    return list(_load(pem))
+
+
+@functools.lru_cache(maxsize=64)  # several steps in a row read a new chain, and all of them the same bundle
+def _load(pem: bytes) -> tuple[x509.Certificate, ...]:
     try:
         chain = x509.load_pem_x509_certificates(pem)
     except (ValueError, x509.InvalidVersion) as error:
@@ -71,7 +76,7 @@ def load(pem: bytes) -> list[x509.Certificate]:
         raise InvalidCertificate(f"want 1 to {MAXIMUM_CHAIN_LENGTH} certificates, got {len(chain)}")
     for certificate in chain:
         _check_fields(certificate)
-    return chain
+    return tuple(chain)
 
 
 def _check_fields(certificate: x509.Certificate) -> None:
