@@ -184,10 +184,10 @@ class Agent:
                     await self._wake.wait()
             self._wake.clear()
             await self._update_offers()  # decide with the owner's current policies
+            decisions = self._reconcile(loop.time())
             if loop.time() >= poll_at:
-                await self._poll()
+                await self._poll(decisions)
                 poll_at = loop.time() + self._backend.poll_seconds
-            self._reconcile(loop.time())
 
     async def _update_offers(self) -> None:
         declared = await self._backend.declared()
@@ -196,13 +196,13 @@ class Agent:
             self._lifecycle.wake_all()
             self._sender.offer(declared.offers, declared.policies)
 
-    async def _poll(self) -> None:
+    async def _poll(self, decisions: decider.Decisions) -> None:
         await self._runner.send_logs()
-        await self._owner_view.update(self._settings.now(), self._runner.list_empty_datasets())
+        await self._owner_view.update(self._settings.now(), decisions, self._runner.list_empty_datasets())
         for assignment in self._retention.collect_expired(self._settings.now()):
             self._enqueue(events.StateExpired(assignment))
 
-    def _reconcile(self, now: float) -> None:
+    def _reconcile(self, now: float) -> decider.Decisions:
         # 1. Tell the lifecycle what has happened.
         happened = tuple(self._events)
         self._events.clear()
@@ -244,6 +244,7 @@ class Agent:
         # 5. Only the hub's complete list shows which files of an earlier agent can go.
         if has_new_list:
             self._tasks.create_task(self._backend.prune(self._lifecycle.has_client))
+        return decisions
 
     def _read_hold(self, route: routes.Route) -> events.Decided | events.GateHolds:
         """Return what the gate says about an allowed training. It may replace the policy's decision."""

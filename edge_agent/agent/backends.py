@@ -9,6 +9,7 @@ from __future__ import annotations
 import abc
 import dataclasses
 import functools
+import math
 import platform
 from collections.abc import Callable
 from typing import TYPE_CHECKING
@@ -71,9 +72,14 @@ class Backend(abc.ABC):
     """Why the gate's state does not outlive the agent, as a sentence; empty if it does."""
 
     @functools.cached_property
+    def has_fixed_decisions(self) -> bool:
+        """Whether nothing at the edge can change a decision: no edit, no clock, no gate and no budget."""
+        return False
+
+    @functools.cached_property
     def poll_seconds(self) -> float:
         """How often the agent reads the owner's files and the clients' logs, and checks schedules."""
-        return POLL_SECONDS
+        return math.inf if self.has_fixed_decisions else POLL_SECONDS
 
     @functools.cached_property
     def witnessed_budgets(self) -> dict[str, float]:

@@ -21,6 +21,8 @@ from federation.wire.messages import assignments
 
 _log = logs.get_logger(__name__)
 
+Decisions = list[tuple[assignments.Checked, decision.Decision]]
+
 
 class Decider:
     """Gathers the inputs of the pure policy, and adds what only this edge's state can tell."""
@@ -43,14 +45,18 @@ class Decider:
         """The name of the hub that has sent the assignments. The agent keeps it current."""
         self.declared = owner_files.Resources()
         """The owner's datasets and policies. The agent keeps them current."""
+        self._last_fixed: tuple[str, assignments.Checked, decision.Decision] | None = None
+        """The hub, the assignment and the decision, if the backend has fixed decisions."""
 
-    def decide_all(self) -> list[tuple[assignments.Checked, decision.Decision]]:
+    def decide_all(self) -> Decisions:
         """Return each assignment that is not dormant with its decision, ordered by uid."""
         assigned = self._lifecycle.assignments()
         self.admission.retain(assigned)
         competing = [assignment for assignment in assigned if not assignment.failed]
         # If a budget suffices for only one of two trainings, the one that has begun gets it.
-        begun_first = sorted(assigned, key=self.admission.has_begun, reverse=True)
+        begun_first = list(assigned)
+        if len(assigned) > 1:  # the key reads a file
+            begun_first.sort(key=self.admission.has_begun, reverse=True)
         decisions = {assignment.uid: self._try_decide(assignment, competing) for assignment in begun_first}
         return [(assignment, decisions[assignment.uid]) for assignment in assigned]
 
@@ -61,8 +67,10 @@ class Decider:
     def _try_decide(
         self, assignment: assignments.Checked, competing: Sequence[assignments.Checked]
     ) -> decision.Decision:
+        if self._last_fixed is not None and self._last_fixed[:2] == (self.hub, assignment):
+            return self._last_fixed[2]
         try:
-            return self._decide(assignment, competing)
+            decided = self._decide(assignment, competing)
         except Exception as error:  # an invalid assignment must not end the agent
             # This is logged at debug level, because each assignment is decided every second. The refusal is
             # logged once.
@@ -72,6 +80,9 @@ class Decider:
                 "correct its spec.privacy and spec.client.resources"
             )
             return decision.Refused(reasons.ClusterReason.POLICY_DENIED, "", message)
+        if self._backend.has_fixed_decisions:
+            self._last_fixed = self.hub, assignment, decided
+        return decided
 
     def _decide(
         self, assignment: assignments.Checked, competing: Sequence[assignments.Checked]

@@ -53,12 +53,14 @@ class OwnerView:
             if offer.reload and offer.name not in stopping
         }
 
-    async def update(self, now: dt.datetime, empty_datasets: frozenset[str]) -> None:
+    async def update(
+        self, now: dt.datetime, decisions: deciders.Decisions, empty_datasets: frozenset[str]
+    ) -> None:
         declared = self._decider.declared
         in_use: dict[str, set[str]] = {}
         for assignment in self._lifecycle.list_using_data(with_idle=True):
             in_use.setdefault(assignment.dataset, set()).add(assignment.training)
-        waiting = self._list_approval_requests(now)
+        waiting = self._list_approval_requests(now, decisions)
         if (reviewed_apps := self._backend.reviewed_apps) is not None:
             digests = (request.terms.app_digest for requests in waiting.values() for request in requests)
             reviewed_apps.want(list(filter(None, digests)), rules.list_approved_apps(declared.policies))
@@ -114,10 +116,12 @@ class OwnerView:
             uses[assignment.dataset] = (*uses.get(assignment.dataset, ()), use)
         self._clients = uses
 
-    def _list_approval_requests(self, now: dt.datetime) -> dict[str, list[approvals.ApprovalRequest]]:
+    def _list_approval_requests(
+        self, now: dt.datetime, decisions: deciders.Decisions
+    ) -> dict[str, list[approvals.ApprovalRequest]]:
         """Return what waits for the owner, by the name of the policy that asks."""
         waiting: dict[str, list[approvals.ApprovalRequest]] = {}
-        for assignment, decided in self._decider.decide_all():
+        for assignment, decided in decisions:
             if assignment.failed or not isinstance(decided, decision.Waiting) or decided.terms is None:
                 continue
             try:

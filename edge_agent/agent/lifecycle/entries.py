@@ -79,6 +79,8 @@ class Entry:
         if not isinstance(self.stage, states.Running):
             return self.assignment
         before = self.stage.started_with
+        if (before.requests, before.limits) == (self.assignment.requests, self.assignment.limits):
+            return self.assignment
         return dataclasses.replace(self.assignment, requests=before.requests, limits=before.limits)
 
     @property

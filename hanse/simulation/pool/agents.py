@@ -28,7 +28,9 @@ JOINING_AT_ONCE = 16
 """More would only wait at the hub, until their handshakes time out."""
 
 POLLS_PER_SECOND = 10
-"""Of all agents together. A poll only finds what time has changed, such as the owner's hours."""
+"""Of all agents together. A poll only finds what time has changed, such as the owner's hours, and what
+a gate reports. An edge with neither does not poll.
+"""
 
 
 class _WithoutThreads(concurrent.futures.ThreadPoolExecutor):

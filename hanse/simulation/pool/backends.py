@@ -8,6 +8,7 @@ import json
 import pathlib
 from collections.abc import Callable, Sequence
 
+from edge_agent.agent import events
 from edge_agent.agent.clients import client_workloads
 from edge_agent.agent.datasets import offers
 from edge_agent.agent.gate_control import gate_access
@@ -16,6 +17,7 @@ from edge_agent.agent.platforms import process_backend
 from edge_agent.gate import holds, routes
 from edge_agent.policy import decision
 from federation.api import manifests, meta
+from federation.api.owner_rules import approvals
 from federation.runtime import interface
 from federation.wire.messages import assignments
 from hanse.simulation.pool import config
@@ -41,6 +43,14 @@ class FixedDirectory(owner_files.Directory):
     def read(self) -> owner_files.Resources:
         return self._resources
 
+    def depends_on_time(self) -> bool:
+        """Whether a decision can change by itself, because a rule has hours or an approval may expire."""
+        return any(
+            approvals.ANNOTATION in policy.metadata.annotations
+            or any(rule.schedule for rule in policy.spec.rules)
+            for policy in self._resources.policies
+        )
+
 
 class PooledBackend(process_backend.ProcessBackend):
     async def declared(self) -> owner_files.Resources:
@@ -60,11 +70,18 @@ class _NoGate(gate_access.GateAccess):
     def read_hold(self, route: routes.Route) -> holds.Hold | None:
         return None
 
+    def read_activity(self, route: routes.Route) -> events.GateSees:
+        return events.GateSees(route.uid, None)
+
 
 class DirectBackend(PooledBackend):
     """Its clients connect to the aggregator with the edge's certificate."""
 
     has_audit_log = False  # one without the replies would say that nothing has left
+
+    @functools.cached_property
+    def has_fixed_decisions(self) -> bool:
+        return isinstance(self._directory, FixedDirectory) and not self._directory.depends_on_time()
 
     @functools.cached_property
     def gate(self) -> gate_access.GateAccess:
