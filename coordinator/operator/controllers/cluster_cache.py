@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from coordinator.operator.controllers import cache
+from coordinator.operator.planning import snapshot
 from federation.api import cluster as cluster_api
 from federation.api import meta
 
@@ -17,6 +18,24 @@ class ClusterCache:
         self.views: dict[str, cluster_api.ClusterView] = {}
         """Each resource by name. It is parsed when it changes, because each plan reads it."""
         self.selectors = SelectorIndex()
+        self._snapshots: dict[str, snapshot.Cluster] = {}
+
+    def set_view(self, name: str, view: cluster_api.ClusterView | None) -> None:
+        """Store a cluster's new version; None removes it."""
+        self._snapshots.pop(name, None)
+        if view is None:
+            del self.views[name]
+        else:
+            self.views[name] = view
+
+    def read_snapshot(self, name: str, has_session: bool, disconnected_at: float | None) -> snapshot.Cluster:
+        """Return a cluster as the planner reads it. Between two plans, few of them change."""
+        view, cached = self.views[name], self._snapshots.get(name)
+        # The watch shows a new edge's datasets later than its session has stored them.
+        connected = has_session and view.status.has_reported_datasets
+        if cached is None or (cached.connected, cached.disconnected_at) != (connected, disconnected_at):
+            cached = self._snapshots[name] = snapshot.read_cluster(view, connected, disconnected_at)
+        return cached
 
 
 _NONE: frozenset[str] = frozenset()

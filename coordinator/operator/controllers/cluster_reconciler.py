@@ -57,10 +57,10 @@ class ClusterReconciler:
         for effect in self._clusters.resources.observe(change):
             name = effect.object["metadata"]["name"]
             if effect.type == "DELETED":
-                del self._clusters.views[name]
+                self._clusters.set_view(name, None)
                 self._end_session_later(name)
             else:
-                self._clusters.views[name] = cluster_api.read_cluster(effect.object)
+                self._clusters.set_view(name, cluster_api.read_cluster(effect.object))
             if effect.type != "MODIFIED" or not edge_clusters.only_use_changed(previous, effect.object):
                 self._apply_change(name, effect.object["spec"])
             elif not edge_clusters.only_heartbeat_changed(previous, effect.object):
