@@ -16,10 +16,8 @@ Status = training_api.FederatedTrainingStatus
 
 _ACCEPT = "set `acceptance: Accepted` in its EdgeCluster"
 _MESSAGES: Mapping[str, str] = {
-    reasons.TrainingReason.NO_CLUSTER_SELECTED: (
-        "No cluster of the simulation matches the selector. It has one for each directory in edges/. Change "
-        "the labels of the simulation's EdgeClusters, or widen spec.clusters.selector."
-    ),
+    # A simulation whose selector matches too few edges is refused before it starts.
+    reasons.TrainingReason.NO_CLUSTER_SELECTED: "No selected edge has joined yet; their agents are starting.",
     reasons.ClusterReason.NOT_ACCEPTED: f"It waits to be accepted; {_ACCEPT}.",
     reasons.ClusterReason.EXPELLED: f"It was expelled from the federation. To let it back in, {_ACCEPT}.",
     reasons.EdgeClusterReason.AWAITING_ACCEPTANCE: f"The cluster waits to be accepted; {_ACCEPT}.",

@@ -28,7 +28,7 @@ def entry(reason: str) -> dict:
 @pytest.mark.parametrize(
     ("kind", "status", "step"),
     [
-        ("FederatedTraining", condition("NoClusterSelected"), "directory in edges/"),
+        ("FederatedTraining", condition("NoClusterSelected"), "No selected edge has joined yet"),
         ("FederatedTraining", entry("Expelled"), "acceptance: Accepted"),
         ("FederatedTraining", entry("NotAccepted"), "acceptance: Accepted"),
         ("FederatedTraining", FAILED_ON_0_8, "the simulation again"),
