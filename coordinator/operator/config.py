@@ -215,6 +215,10 @@ class CoordinatorConfig(_Model):
     """Without Kubernetes: manifests of trainings and clusters, or directories with them."""
     join_tokens: tuple[JoinToken, ...] = ()
     """Without Kubernetes: the valid join tokens."""
+    accepted_clusters: tuple[str, ...] = ()
+    """Without Kubernetes: the names of further EdgeClusters, which are accepted before they join."""
+    is_simulated: bool = False
+    """Without Kubernetes: whether the hub is never restarted, so that it need not record used join tokens."""
     kubernetes: KubernetesConfig | None = None
     """Settings of a hub on Kubernetes. It reads resources and join tokens from the API server only."""
     certificate_lifetimes: CertificateLifetimes = CertificateLifetimes()

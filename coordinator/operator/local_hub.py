@@ -17,7 +17,7 @@ from coordinator.operator.aggregators import process_launcher
 from coordinator.operator.enrollment import authority, ca_rotation, ca_secrets, token_secrets, tokens
 from coordinator.operator.kube import memory
 from coordinator.operator.storage import app_store, cluster_objects, round_histories
-from federation.api import manifests, meta, training
+from federation.api import cluster, manifests, meta, training
 from federation.kube import stores
 from federation.runtime import interface as runtimes
 from federation.runtime import processes
@@ -58,6 +58,7 @@ def gather(
     resources = [entry for path in settings.resources for entry in _read(path)]
     if settings.resumed_uid and resources:
         resources[0]["metadata"]["uid"] = settings.resumed_uid
+    resources += map(_build_accepted_cluster, settings.accepted_clusters)
     token_uses = TokenUses(state)
     secrets = [token_uses.secret_of(token.record()) for token in settings.join_tokens]
     ca_secret = _ca_secret(settings, state)
@@ -66,7 +67,7 @@ def gather(
         kind = change.object["kind"]
         if stores.key_of(change.object) == stores.key_of(ca_secret):
             processes.write_private_file(state / _ROTATED_CA, json.dumps(change.object["data"]).encode())
-        elif kind == "Secret":
+        elif kind == "Secret" and not settings.is_simulated:
             token_uses.save(change)
         elif publish is not None and kind in (*_HUB_KINDS, "Event"):
             publish({"type": "EVENT" if kind == "Event" else change.type, "object": change.object})
@@ -81,6 +82,11 @@ def gather(
             lambda place: settings.rounds_file or state / "rounds" / f"{place.uid}.jsonl"
         ),
     )
+
+
+def _build_accepted_cluster(name: str) -> stores.Object:
+    spec = cluster.EdgeClusterSpec(acceptance=cluster.Acceptance.ACCEPTED)
+    return cluster.EdgeCluster(metadata=meta.ObjectMeta(name=name), spec=spec).manifest()
 
 
 def _ca_secret(settings: config.CoordinatorConfig, state: pathlib.Path) -> stores.Object:

@@ -95,6 +95,9 @@ RESTART_SECONDS = 300.0
 """How long a round waits for an edge that a drill restarts. Its app may take minutes to load."""
 
 POOL_HEARTBEAT_SECONDS = 30.0
+HEARTBEATS_PER_SECOND = 2.0
+"""The most that all edges of a simulation with pools send together. The hub writes a status for each."""
+
 MEMORY_INTERVAL_SECONDS = 0.25
 
 _MODELS, _INTERIM_MODELS = "models", ".interim"
@@ -325,7 +328,7 @@ class Simulation:
             return outcome
         finally:
             if not self._options.keep:
-                remove_tree(state)
+                state_directory.remove(state)
             if janitor is not None:
                 await janitor.dismiss()
 
@@ -391,11 +394,9 @@ class Simulation:
         directory = state / "coordinator"
         directory.mkdir(mode=0o700, exist_ok=True)
         resumed = self._options.resumed
-        must_know_edges = self._layout.pools or self._plan.training.spec.awaits_all_clusters
-        plan = scenario.with_accepted(self._plan, self._edges) if must_know_edges else self._plan
         settings = ["spec.suspend=true"] if resumed else []
         settings += [f"spec.retry={resumed.retry}"] if resumed and resumed.retry else []
-        scenario.write_hub(scenario.with_settings(plan, settings), directory / "hub.yaml")
+        scenario.write_hub(scenario.with_settings(self._plan, settings), directory / "hub.yaml")
         expires_at = dt.datetime.now(dt.UTC) + TOKEN_LIFETIME + dt.timedelta(seconds=self._further_seconds)
         tokens = []
         for edge in self._plan.edges:
@@ -408,6 +409,7 @@ class Simulation:
             "control_listen": f"127.0.0.1:{self._options.port}",
             "resources": [str(directory / "hub.yaml")],
             "join_tokens": tokens,
+            "is_simulated": True,
             # All edges run on this machine, so wait for each of them at the start, but only briefly for a
             # lost one that no drill restarts.
             "link_grace_seconds": RESTART_SECONDS if self._restarts_edges else LINK_GRACE_SECONDS,
@@ -422,7 +424,12 @@ class Simulation:
             "rounds_file": str(self._options.results / round_history.FILE),
         }
         if self._layout.pools:  # a process that ends closes its connections, so no edge is lost silently
-            config["heartbeat_interval_seconds"] = POOL_HEARTBEAT_SECONDS
+            shared_seconds = len(self._edges) / HEARTBEATS_PER_SECOND
+            config["heartbeat_interval_seconds"] = max(POOL_HEARTBEAT_SECONDS, shared_seconds)
+        if self._layout.pools or self._plan.training.spec.awaits_all_clusters:
+            # The first round waits only for the clusters that the hub knows.
+            declared = {cluster.name for cluster in self._plan.clusters}
+            config["accepted_clusters"] = [edge.name for edge in self._edges if edge.name not in declared]
         if self._options.metrics_port is not None:
             config["metrics_listen"] = f"127.0.0.1:{self._options.metrics_port}"
         durable.replace(directory / "config.json", json.dumps(config).encode(), 0o600, disposable=True)

@@ -363,16 +363,6 @@ def _describe_left_out(used: Sequence[Edge], unused: Sequence[Edge]) -> list[str
     return [f"--edges {len(used)} leaves out {sentences.listed(names)}, with their data"] if names else []
 
 
-def with_accepted(scenario: Scenario, edges: Iterable[Edge]) -> Scenario:
-    """Add the missing EdgeClusters of these edges. The first round waits only for known clusters."""
-    missing = {edge.name for edge in edges} - {cluster.name for cluster in scenario.clusters}
-    added = (
-        EdgeCluster.model_validate({"metadata": {"name": name}, "spec": {"acceptance": "Accepted"}})
-        for name in sorted(missing)
-    )
-    return dataclasses.replace(scenario, clusters=(*scenario.clusters, *added))
-
-
 def _names(originals: list[str], number: int) -> list[str]:
     """Return the original names, then NAME-2, NAME-3, ... in turn, without names that are already used."""
     names = originals[:number]
@@ -433,7 +423,7 @@ def write_edge(edge: Edge, directory: Path, *, is_pooled: bool = False) -> None:
     ]
     documents = [resource.manifest() for resource in resources]
     if is_pooled:
-        durable.replace(directory / "resources.json", json.dumps(documents).encode(), mode=0o600)
+        durable.replace(directory / "resources.json", json.dumps(documents).encode(), 0o600, disposable=True)
     else:
         policies = [document for document in documents if document["kind"] == "EdgePolicy"]
         if others := [document for document in documents if document not in policies]:
