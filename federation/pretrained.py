@@ -91,7 +91,7 @@ def load_arrays(model: Any, arrays: Mapping[str, Any]) -> None:
 def share(name: str, build: Callable[[], Any], arrays: Mapping[str, Any] | None = None) -> Any:
     """Return this process's one model of a name, so that the simulated edges of a pool share its memory.
 
-    Call it for each message. It resets gradients, buffers, hooks and the layers' attributes.
+    Call it for each message. It resets gradients, buffers, hooks, the layers' attributes and configurations.
 
     Args:
         name: Stands for all settings that `build` depends on.
@@ -101,10 +101,11 @@ def share(name: str, build: Callable[[], Any], arrays: Mapping[str, Any] | None 
     Raises:
         ValueError: An array is missing, or a parameter could keep what another edge has trained.
     """
-    if name not in reused_models.by_name:
-        reused_models.by_name[name] = reused_models.ReusedModel(build())
-    model = reused_models.by_name[name]
-    model.reset(lambda network: None if arrays is None else load_arrays(network, arrays))
+    with importlib.import_module("torch").inference_mode(mode=False):  # a later message may train the model
+        if name not in reused_models.by_name:
+            reused_models.by_name[name] = reused_models.ReusedModel(build())
+        model = reused_models.by_name[name]
+        model.reset(lambda network: None if arrays is None else load_arrays(network, arrays))
     return model.network
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import sys
 import types
 from collections.abc import Iterator
@@ -78,18 +79,66 @@ def test_a_long_text_of_one_edge_does_not_change_the_positions_of_the_next() -> 
 
 
 def test_a_parameter_that_nothing_overwrites_is_refused_until_it_is_frozen() -> None:
-    with pytest.raises(ValueError, match=r"parameter 0\.weight can change.*freeze"):
+    with pytest.raises(ValueError, match=r"parameter 0\.weight is neither frozen.*freeze"):
         pretrained.share("trainable", build_normalizer)
     for _ in range(2):
         frozen = pretrained.share("frozen", lambda: build_normalizer().requires_grad_(False))
     assert frozen[0].weight.equal(build_normalizer()[0].weight)
 
 
-@pytest.mark.parametrize("change", [lambda layer: layer.weight.add_(1), lambda layer: layer.double()])
+@pytest.mark.parametrize("change", [lambda layer: layer.weight.data.add_(1e-7), lambda layer: layer.double()])
 def test_a_frozen_model_that_an_edge_has_changed_is_refused(change: Any) -> None:
     change(pretrained.share("frozen", lambda: build_normalizer().requires_grad_(False))[0])
-    with pytest.raises(ValueError, match=r"parameter 0\.weight can change"):
+    with pytest.raises(ValueError, match=r"parameter 0\.weight has changed"):
         pretrained.share("frozen", pytest.fail)
+
+
+def build_adapter() -> Any:
+    torch.manual_seed(0)
+    sizes = {"hidden_size": 16, "intermediate_size": 16, "num_hidden_layers": 1, "num_attention_heads": 2}
+    base = transformers.LlamaForCausalLM(transformers.LlamaConfig(vocab_size=9, **sizes)).bfloat16()
+    return peft.get_peft_model(base, peft.LoraConfig(target_modules="all-linear", init_lora_weights=False))
+
+
+def test_an_adapter_may_be_merged_only_into_a_copy() -> None:
+    arrays = pretrained.to_arrays(build_adapter())
+    copy.deepcopy(pretrained.share("llama", build_adapter, arrays)).merge_adapter()
+    pretrained.share("llama", build_adapter, arrays).merge_adapter()
+    with pytest.raises(ValueError, match="merge an adapter only into a copy"):
+        pretrained.share("llama", build_adapter, arrays)
+
+
+def test_a_conversion_is_refused_although_the_arrays_overwrite_everything() -> None:
+    arrays = pretrained.to_arrays(build_normalizer())
+    pretrained.share("normalizer", build_normalizer, arrays).bfloat16()
+    with pytest.raises(ValueError, match="convert or move the model while it is built"):
+        pretrained.share("normalizer", build_normalizer, arrays)
+
+
+def test_an_edges_settings_do_not_reach_the_next() -> None:
+    arrays = pretrained.to_arrays(new := build_adapter())
+    shared = pretrained.share("llama", build_adapter, arrays)
+    shared.config.id2label[0], shared.generation_config.max_new_tokens = "a rare diagnosis", 3
+    shared.peft_config["default"].lora_alpha = 1
+
+    shared = pretrained.share("llama", build_adapter, arrays)
+
+    assert shared.config.to_dict() == new.config.to_dict()
+    assert (shared.generation_config, shared.peft_config) == (new.generation_config, new.peft_config)
+
+
+def test_the_hooks_of_the_build_stay_and_a_model_that_was_first_evaluated_trains() -> None:
+    def build() -> Any:
+        layer = torch.nn.Linear(2, 1)
+        layer.weight.register_hook(torch.zeros_like)
+        return layer
+
+    arrays = pretrained.to_arrays(build())
+    with torch.inference_mode():
+        pretrained.share("masked", build, arrays)
+    layer = pretrained.share("masked", build, arrays)
+    layer(torch.ones(2)).backward()
+    assert (layer.weight.grad.tolist(), layer.bias.grad.tolist()) == ([[0, 0]], [1])
 
 
 @pytest.mark.parametrize(
