@@ -21,8 +21,9 @@ _NAMES_A_DEVICE = re.compile(rb"cuda|device|gpu|xpu|accelerator|dataparallel", r
 
 def describe(app: Path, spec: Mapping[str, Any]) -> list[str]:
     """Return a sentence if the GPUs are certain to stay idle. Raises: AppError, OSError."""
-    resources = (spec.get("client") or {}).get("resources") or {}
-    if not gpus.count(resources.get("requests") or {}, resources.get("limits") or {}):
+    client = spec.get("client") or {}
+    resources = [settings.get("resources") or {} for settings in (client, *(client.get("overrides") or ()))]
+    if not any(gpus.count(entry.get("requests") or {}, entry.get("limits") or {}) for entry in resources):
         return []
     files = [path for name, path in bundle.files(app).items() if name.endswith((".py", ".toml", ".yaml"))]
     if any(_NAMES_A_DEVICE.search(file.read_bytes()) for file in files):
@@ -34,5 +35,5 @@ def describe(app: Path, spec: Mapping[str, Any]) -> list[str]:
         return []
     return [
         "the clients ask for a GPU, but the app never moves its model to one, so it trains on CPUs while the "
-        "GPU stays idle; remove the GPU from spec.client.resources, or move the model in the app's code"
+        "GPU stays idle; remove the GPU from spec.client, or move the model in the app's code"
     ]

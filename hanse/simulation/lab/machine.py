@@ -94,7 +94,7 @@ def python(version: Sequence[int]) -> Check:
 
 
 def gpu(is_usable: bool, finding: str) -> Check:
-    to_do = "" if is_usable else "install a build of torch that fits the driver which `nvidia-smi` shows"
+    to_do = "" if is_usable else "check that `nvidia-smi` works, and install a torch that fits its driver"
     return Check("GPU", GPUS, is_usable, finding, to_do)
 
 

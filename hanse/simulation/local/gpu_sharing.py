@@ -104,7 +104,7 @@ def plan(
             step = "ask for a GPU for each rank" if count <= len(devices) else f"set {variable}= to use CPUs"
             raise SimulationError(
                 f"the client of {edge} has {count} ranks, but would see only {granted} GPU(s), and each rank "
-                f"needs its own; set spec.client.processes to {granted}, or {step}"
+                f"needs its own; lower its processes to {granted} in spec.client, or {step}"
             )
     slots = clients_per_gpu * len(devices) // parallel_runs if clients_per_gpu and devices else None
     return Sharing(variable, devices, {edge: count for edge, count in requests.items() if count}, slots)

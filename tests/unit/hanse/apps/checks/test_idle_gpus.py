@@ -23,6 +23,7 @@ def test_a_template_uses_its_gpu_or_is_said_not_to(tmp_path: Path, template: str
     if template == "torch":  # it has only the files in which it differs from `sklearn`
         app = hanse.new(tmp_path / "study", template=template) / "app"
     assert bool(idle_gpus.describe(app, ONE_GPU)) is is_idle
+    assert bool(idle_gpus.describe(app, {"client": {"overrides": [ONE_GPU["client"]]}})) is is_idle
     assert not idle_gpus.describe(app, {})
 
 

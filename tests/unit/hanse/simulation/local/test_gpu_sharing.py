@@ -63,7 +63,7 @@ def test_without_a_variable_the_driver_lists_the_gpus(tmp_path: Path) -> None:
 
 
 def test_more_ranks_than_gpus_are_refused_until_a_step_is_taken() -> None:
-    with pytest.raises(SimulationError, match=f"processes to 1, or set {CUDA}= to use CPUs"):
+    with pytest.raises(SimulationError, match=f"processes to 1 in spec.client, or set {CUDA}= to use CPUs"):
         gpu_sharing.plan({"a": 2}, {CUDA: "0"}, None, 1, {"a": 2})
     assert gpu_sharing.plan({"a": 2}, {CUDA: "0"}, None, 1, {}).assign(["a"], 0) == {"a": {CUDA: "0"}}
     assert gpu_sharing.plan({"a": 2}, {CUDA: ""}, None, 1, {"a": 2}).assign(["a"], 0) == {"a": {}}
