@@ -9,8 +9,8 @@ tensors of torch among it become part of the snapshot. Libraries are assumed to 
 
 from __future__ import annotations
 
+import collections
 import dataclasses
-import functools
 import io
 import pickle
 import sys
@@ -22,7 +22,7 @@ from flwr.app import Array
 from flwr.serverapp import ServerApp
 
 from federation.flower import arrays as flower_arrays
-from federation.flower import messages, object_state, torch_state, watch
+from federation.flower import caches, messages, object_state, torch_state, watch
 from federation.wire.encoding import digests
 
 MAXIMUM_BYTES = 64 * 1024 * 1024
@@ -30,8 +30,7 @@ MAXIMUM_BYTES = 64 * 1024 * 1024
 A script's client checks after each message. Snapshots are rare, and have no limit.
 """
 
-_CACHING: Final = type(functools.lru_cache(len))
-_CODE: Final = (*object_state.CODE, _CACHING)
+_CODE: Final = (*object_state.CODE, caches.CACHING)
 """These are identified by name. Their state is checked separately if they belong to the app."""
 _NUMBERS_AND_TEXTS: Final = frozenset({type(None), bool, int, float, str})
 _INTERNAL_ATTRIBUTES: Final = ("_abc_impl",)
@@ -197,6 +196,7 @@ class OutsideState:
         if not called:
             return {}
         fingerprints: dict[str, Fingerprint] = {}
+        namesakes = collections.Counter[str]()
         visited: dict[int, object] = {}
         waiting: list[object] = [*called, *self._modules()]
         while waiting:
@@ -205,6 +205,9 @@ class OutsideState:
                 continue
             visited[id(code)] = code
             for name, value in _variables(code, is_saved):
+                if name in fingerprints:  # a factory's functions have the same name
+                    namesakes[name] += 1
+                    fingerprints[f"{name} (no. {namesakes[name]})"] = fingerprints[name]
                 fingerprints[name] = fingerprint(name, value, is_saved, is_limited=False)
                 waiting.extend(
                     referenced for referenced in fingerprints[name].code if self._is_own(referenced)
@@ -220,7 +223,7 @@ class OutsideState:
 
 
 def _variables(code: object, is_saved: Callable[[object], bool]) -> Iterator[tuple[str, object]]:
-    """Yield every variable that code can store state in: those of a module, of a class and of a closure."""
+    """Yield every variable that code can store state in: those of a module, class, closure or cache."""
     if isinstance(code, types.ModuleType):
         for name, value in list(vars(code).items()):
             if not (name.startswith("__") and name.endswith("__")):
@@ -252,8 +255,11 @@ def _variables(code: object, is_saved: Callable[[object], bool]) -> Iterator[tup
                 yield f"{name} of {where}", cell.cell_contents
         yield f"defaults of {where}", (code.__defaults__, code.__kwdefaults__)
         yield f"attributes of {where}", dict(vars(code))
-    elif isinstance(code, _CACHING):
+    elif isinstance(code, caches.CACHING):
         where = f"{code.__module__}.{code.__qualname__}"
-        if code.cache_info().currsize:
+        if (entries := caches.list_entries(code)) is None:
             raise object_state.Unsafe(f"what {where} has cached cannot be compared")
+        # An entry that a round adds counts as a change. A restart would call the function again, which may
+        # return something else or draw random numbers.
+        yield f"the cache of {where}", entries
         yield f"{where} itself", code.__wrapped__

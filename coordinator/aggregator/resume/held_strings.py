@@ -14,7 +14,7 @@ import types
 import uuid
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from federation.flower import object_state
+from federation.flower import caches, object_state
 
 MAXIMUM_VALUES = 50_000
 """The search is breadth-first, so this many values reach a path long before they reach a table's cells."""
@@ -77,7 +77,7 @@ def walk(roots: Iterable[object], is_of_app: Callable[[str], bool], maximum: int
 
 def _list_parts(value: object, is_of_app: Callable[[str], bool]) -> Iterator[object]:
     """Yield what a value refers to, without running any of the app's or a library's code."""
-    if isinstance(value, types.ModuleType | type | types.FunctionType):
+    if isinstance(value, types.ModuleType | type | types.FunctionType | caches.CACHING):
         yield from _list_parts_of_code(value, is_of_app)
     elif isinstance(value, dict):
         yield from dict.values(value)
@@ -105,6 +105,8 @@ def _list_parts_of_code(code: object, is_of_app: Callable[[str], bool]) -> Itera
     if isinstance(code, types.FunctionType):
         yield from (code.__defaults__, code.__kwdefaults__)
         yield from (cell.cell_contents for cell in object_state.cells_of(code).values())
+    elif isinstance(code, caches.CACHING):
+        yield from (result for _, result in caches.list_entries(code) or ())
 
 
 def _read_variables(value: object) -> Mapping[str, object]:

@@ -17,6 +17,7 @@ import pytest
 from flwr.app import Array, ArrayRecord
 from flwr.serverapp import strategy as strategies
 
+from coordinator.aggregator.resume import held_strings
 from federation.flower import object_state, outside_state
 
 MODULE = "an_app_of_a_test"
@@ -103,6 +104,14 @@ def steps():
 @functools.lru_cache
 def loaded(name):
     return [name]
+
+
+def make_reader(maxsize):
+    @functools.lru_cache(maxsize)
+    def read(name):
+        return {"name": name, "rows": []}
+
+    return read
 
 
 def delegating():
@@ -192,12 +201,48 @@ def test_code_within_what_cannot_be_looked_into_is_looked_at(app: ModuleType) ->
     assert "history has changed" in changed()
 
 
-def test_what_is_cached_is_not_safe(app: ModuleType) -> None:
-    """A function of the app's own that remembers what it returned: who has it may write to it."""
+@pytest.mark.parametrize("maxsize", [None, 128, 2])
+@pytest.mark.parametrize(
+    ("does", "has_changed"),
+    [
+        (lambda load: (load("first"), load(name="second")), False),
+        (lambda load: load("first")["rows"].append(1), True),
+        (lambda load: load(name="second").clear(), True),
+        (lambda load: load("third"), True),
+        (lambda load: load.cache_clear(), True),
+    ],
+)
+def test_a_cache_is_compared_like_a_variable(
+    app: ModuleType, maxsize: int | None, does: Callable[[object], object], has_changed: bool
+) -> None:
+    """The app has a second cache of the same name, which does not hide the first."""
+    app.readers = [app.make_reader(maxsize), app.make_reader(maxsize)]
+    for reader in app.readers:
+        reader("first"), reader(name="second")
+        changed = outside_from(app.evaluate)
+        does(reader)
+        assert changed().startswith("the cache of an_app_of_a_test.make_reader") == has_changed
+        assert bool(changed()) == has_changed
+
+
+@pytest.mark.parametrize(("maxsize", "has_changed"), [(2, True), (3, False)])
+def test_the_order_of_use_matters_only_in_a_full_cache(
+    app: ModuleType, maxsize: int, has_changed: bool
+) -> None:
+    app.reader = app.make_reader(maxsize)
+    app.reader("first"), app.reader("second")
+    changed = outside_from(app.evaluate)
+    app.reader("first")
+    assert bool(changed()) == has_changed
+
+
+def test_a_cache_that_is_filled_before_the_start_allows_snapshots(app: ModuleType) -> None:
     changed = outside_from(app.evaluate)
     app.loaded("data")
-    with pytest.raises(object_state.Unsafe, match=r"what an_app_of_a_test.loaded has cached"):
-        changed()
+    assert changed() == "the cache of an_app_of_a_test.loaded has changed"
+    changed = outside_from(app.evaluate)
+    assert (app.loaded("data"), changed()) == (["data"], "")
+    assert "data" in held_strings.find([], lambda name: name == MODULE).strings
 
 
 def outside_from(root: object) -> Callable[[], str]:
