@@ -20,7 +20,7 @@ import threading
 
 from flwr.app import Message
 
-from coordinator.aggregator.exchange import server as exchange_server
+from coordinator.aggregator.exchange import chunk_sizes
 from edge_agent.gate import local_certificates
 from federation.telemetry import logs
 from federation.wire.bandwidth import rates, throttling
@@ -53,7 +53,7 @@ def start_training(
 
     directory = pathlib.Path(opened.enter_context(tempfile.TemporaryDirectory(prefix="hanse-bench-")))
     federation = opened.enter_context(
-        exchange.Federation(directory, clusters=1, chunk_bytes=exchange_server.chunk_bytes(1))
+        exchange.Federation(directory, clusters=1, chunk_bytes=chunk_sizes.divide(1))
     )
     listener = shaped_link.open_socket(hub, socket.SOCK_STREAM, socket.IPPROTO_TCP)
     with contextlib.suppress(OSError):  # most servers use CUBIC, which sends in bursts, unlike BBR

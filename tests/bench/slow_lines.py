@@ -18,7 +18,7 @@ from typing import Any
 
 from flwr.app import Message
 
-from coordinator.aggregator.exchange import server as exchange_server
+from coordinator.aggregator.exchange import chunk_sizes
 from edge_agent.gate import local_certificates
 from federation.api import training
 from federation.flower import messages
@@ -51,7 +51,7 @@ def line(
     defaults: dict[str, Any] = {
         "encoding": training.Encoding.AUTO,
         "clusters": CLUSTERS,
-        "chunk_bytes": exchange_server.chunk_bytes(CLUSTERS),
+        "chunk_bytes": chunk_sizes.divide(CLUSTERS),
         "limits": dataclasses.replace(exchange.LIMITS, structure=training.Structure.ANY),
     }
     with (
@@ -149,7 +149,7 @@ def other_models() -> Iterator[Target]:
 
 def fast_line() -> Iterator[Target]:
     model = fine_tuning.weights(30 * MB)
-    with line(0, fine_tuning.tuned, clusters=1, chunk_bytes=exchange_server.chunk_bytes(1)) as (
+    with line(0, fine_tuning.tuned, clusters=1, chunk_bytes=chunk_sizes.divide(1)) as (
         federation,
         _,
     ):

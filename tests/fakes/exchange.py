@@ -272,7 +272,9 @@ class Federation:
         certified_since: float = 0.0,
         encoding: training.Encoding = training.Encoding.PLAIN,
         is_rounded: bool = False,
+        is_local: bool = False,
     ) -> None:
+        self._is_local = is_local
         self._encoding, self._is_rounded = encoding, is_rounded
         self.directory = directory
         self.guest: Any = None
@@ -345,6 +347,7 @@ class Federation:
             journal=self.journal,
             message_limits=self._message_limits,
             chunk_bytes=self._chunk_bytes,
+            is_local=self._is_local,
             short_wait_seconds=exchange_server.short_wait_seconds(self._clusters),
             certified_since=self._certified_since,
             settings=traffic.TrafficSettings(self._encoding, self._is_rounded),

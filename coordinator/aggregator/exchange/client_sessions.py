@@ -13,6 +13,7 @@ from typing import Any
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.driver import core
+from coordinator.aggregator.exchange import chunk_sizes
 from coordinator.aggregator.exchange import traffic as traffic_module
 from coordinator.aggregator.journal import partial_replies, segments
 from coordinator.aggregator.updates import incoming
@@ -148,6 +149,7 @@ class Client:
 class Session:
     """One open stream. It implements client_links.Session.
 
+    longest_chunk_bytes: how long chunks may become while few transfers are under way.
     paces, short_wait_seconds: see ClientWelcome.
     """
 
@@ -157,7 +159,9 @@ class Session:
         write: Callable[[Sequence[frames.Outgoing]], Any],
         driver: core.Driver,
         traffic: traffic_module.Traffic,
+        shared: chunk_sizes.Transfers,
         *,
+        longest_chunk_bytes: int,
         paces: bool,
         short_wait_seconds: float,
     ) -> None:
@@ -165,6 +169,11 @@ class Session:
         self._write = write
         self._driver = driver
         self.traffic = traffic
+        self._shared = shared
+        self._chunk_range = client.chunk_bytes, longest_chunk_bytes
+        # A client with a bandwidth limit, or one whose chunks cannot grow, would gain nothing by waiting.
+        takes_turns = client.chunk_bytes < longest_chunk_bytes == wire_limits.CHUNK_BYTES
+        self._turns = shared.turns if takes_turns else None
         self._encoding = pb.ReplyEncoding()
         self._ended = asyncio.Event()
         self._frame_queue = outbox.FrameQueue(client.outbox, lambda begin: pb.AggregatorFrame(begin=begin))
@@ -227,6 +236,8 @@ class Session:
         """Queue a confirmation, which is sent together with the next frames."""
         received = pb.TransferReceived(transfer_id=outbox.reply_id(message_id))
         self.traffic.reply_confirmed(received.transfer_id)
+        if self._arrivals is not None and self._arrivals.transfer_id == received.transfer_id:
+            self._shared.uploads.release(self)  # a client does not finish a reply that was refused
         self.announce_encoding()
         self._confirmations.add(pb.AggregatorFrame(received=received), self._reply_bytes)
 
@@ -235,11 +246,18 @@ class Session:
         self.traffic.receiving(frame)
         if not isinstance(frame, frames.Chunk):
             self._reply_bytes = frame.total_bytes
-            if self._arrivals is not None:
-                self._arrivals.begin(frame.transfer_id)
-        elif self._arrivals is not None and (position := self._arrivals.count(frame)) is not None:
-            self._arrived = position
+        if self._arrivals is None:
+            return
+        uploads = self._shared.uploads
+        if not isinstance(frame, frames.Chunk):
+            self._arrivals.begin(frame.transfer_id)
+            uploads.take(self, self._client.chunk_bytes, self._client.chunk_bytes)
+            return
+        if self._arrivals.count(frame):
+            self._arrived = self._arrivals.report(frame, uploads.take(self, *self._chunk_range))
             self._wake.set()
+        if frame.end >= self._reply_bytes:
+            uploads.release(self)
 
     def withdraw(self, message_id: str, hang_seconds: float) -> None:
         self._client.outbox.drop(message_id)
@@ -262,6 +280,8 @@ class Session:
             self.open = False
             self._client.outbox.link_lost()
             self.traffic.link_lost()
+            self._shared.uploads.release(self)
+            self._shared.end_download(self)
             self._wake.set()
             self._end_soon()
 
@@ -281,7 +301,7 @@ class Session:
             if self._arrived is not None and is_active:
                 self._frame_queue.send(pb.AggregatorFrame(arrived=self._arrived))
                 self._arrived = None
-            together = self._frame_queue.next(messages=is_active)
+            together = self._frame_queue.next(messages=is_active and self._size_download())
             if together:
                 self.traffic.sending(together)
                 await self._write(together)
@@ -291,3 +311,15 @@ class Session:
                 await self._wake.wait()
             else:
                 return
+
+    def _size_download(self) -> bool:
+        """Set the length of the next chunk. Return False if the download must wait for its turn."""
+        box = self._client.outbox
+        if box.unsent_bytes <= self._client.chunk_bytes:
+            self._shared.end_download(self)
+            box.resize_chunks(self._client.chunk_bytes)
+        elif self._turns is None or self._turns.may_send(self, self._wake.set):
+            box.resize_chunks(self._shared.downloads.take(self, *self._chunk_range))
+        else:
+            return False
+        return True

@@ -11,7 +11,7 @@ from coordinator.access import authorisation, interceptors
 from coordinator.aggregator import config as aggregator_config
 from coordinator.aggregator import hosts, progress_collector
 from coordinator.aggregator.driver import core
-from coordinator.aggregator.exchange import admission, client_output, servicer, traffic
+from coordinator.aggregator.exchange import admission, chunk_sizes, client_output, servicer, traffic
 from coordinator.aggregator.journal import database, schema
 from coordinator.aggregator.packages import sending
 from coordinator.aggregator.updates import checks, verification
@@ -41,15 +41,6 @@ NARROWEST_WINDOW_BYTES = 1536 * 1024
 """
 
 
-CHUNKS_BYTES = 2 * 1024 * 1024
-"""One chunk of every client together. Python, gRPC and TLS hold several copies of each, which determines how
-memory grows with the number of clients. An idle connection needs 0.1 MB.
-"""
-
-SHORTEST_CHUNK_BYTES = 64 * 1024
-"""Used from 32 clients on. Chunks of 32 KiB would take a third longer than these and save 4 MB."""
-
-
 MOST_CLUSTERS_WITHOUT_WAIT, WAIT_SECONDS_PER_CLUSTER = 16, 0.05
 """With more clusters, a short confirmation waits about as long as a round of a small model takes."""
 
@@ -59,11 +50,6 @@ def short_wait_seconds(clusters: int) -> float:
     federation/wire/streams/acknowledgements.py.
     """
     return WAIT_SECONDS_PER_CLUSTER * clusters if clusters > MOST_CLUSTERS_WITHOUT_WAIT else 0.0
-
-
-def chunk_bytes(clusters: int) -> int:
-    """Return the longest chunk of a session in both directions, for this number of clients."""
-    return min(max(CHUNKS_BYTES // clusters, SHORTEST_CHUNK_BYTES), wire_limits.CHUNK_BYTES)
 
 
 def server_options(clusters: int) -> list[tuple[str, int]]:
@@ -87,14 +73,18 @@ def server_options(clusters: int) -> list[tuple[str, int]]:
     ]
 
 
+def is_local(listen_address: str, advertised_host: str) -> bool:
+    """Whether the clients connect over loopback."""
+    host = addresses.split(listen_address)[0]
+    return host in ("127.0.0.1", "::1", "localhost") and advertised_host in ("", host)
+
+
 def traffic_settings(
     communication: training.Communication, listen_address: str, advertised_host: str
 ) -> traffic.TrafficSettings:
     """Auto is Plain for clients that connect over loopback. A busy machine would look like a slow line."""
     encoding = communication.encoding or training.Encoding.AUTO
-    host = addresses.split(listen_address)[0]
-    is_local = host in ("127.0.0.1", "::1", "localhost") and advertised_host in ("", host)
-    if encoding is training.Encoding.AUTO and is_local:
+    if encoding is training.Encoding.AUTO and is_local(listen_address, advertised_host):
         encoding = training.Encoding.PLAIN
     return traffic.TrafficSettings(
         encoding, communication.update_precision is training.UpdatePrecision.ROUNDED
@@ -146,7 +136,8 @@ class ExchangeServer:
             run_id=node_ids.run_id(config.namespace, config.name),
             journal=journal,
             message_limits=wire_limits.MessageLimits(message_bytes=spec.communication.maximum_message_bytes),
-            chunk_bytes=chunk_bytes(config.expected_clusters),
+            chunk_bytes=chunk_sizes.divide(config.expected_clusters),
+            is_local=is_local(config.listen_address, config.advertised_host),
             short_wait_seconds=short_wait_seconds(config.expected_clusters),
             certified_since=config.certified_since,
             settings=traffic_settings(spec.communication, config.listen_address, config.advertised_host),

@@ -232,6 +232,7 @@ class ExchangeLink:
             receiving=self.downloads.incoming.position,
             warm=True,
             knows_differences=True,
+            resizes_chunks=True,
             version=VERSION,
             last_settled=self._last_settled,
             output_offer=self._output.offer,

@@ -72,6 +72,7 @@ class HubSide:
             held=list(self._inbox.held),
             receiving=await waiting.run_in_thread(self._inbox.link_up),
             warm=True,
+            resizes_chunks=True,
             version=VERSION,
             last_settled=self._last_settled,
             output_offer=pb.OUTPUT_OFFER_FILTERED,

@@ -210,7 +210,7 @@ class OutgoingMessage:
             raise ValueError(f"offset {offset} lies outside a stream of {total} bytes")
         if chunk_bytes <= 0:
             raise ValueError(f"chunks of {chunk_bytes} bytes cannot be sent")
-        return cut([head, *(self.arrays[digest] for digest in sent)], offset, chunk_bytes)
+        return cut([head, *(self.arrays[digest] for digest in sent)], offset, lambda: chunk_bytes)
 
     def pieces(self, cached: Held = ()) -> list[tuple[bytes, Buffer | ByteSource]]:
         """Return the stream's head, with an empty digest, and then its arrays with their digests."""
@@ -218,10 +218,12 @@ class OutgoingMessage:
         return [(b"", head), *((digest, self.arrays[digest]) for digest in sent)]
 
 
-def cut(pieces: Iterable[Buffer | ByteSource], offset: int, chunk_bytes: int) -> Iterator[Buffer]:
-    """Yield the joined pieces from `offset` in chunks."""
+def cut(
+    pieces: Iterable[Buffer | ByteSource], offset: int, chunk_bytes: Callable[[], int]
+) -> Iterator[Buffer]:
+    """Yield the joined pieces from `offset` in chunks. chunk_bytes: returns the length of the next one."""
     parts: list[Buffer] = []
-    room = chunk_bytes
+    room = chunk_bytes()
     for piece in pieces:
         length = len(piece)
         if offset >= length:
@@ -235,7 +237,7 @@ def cut(pieces: Iterable[Buffer | ByteSource], offset: int, chunk_bytes: int) ->
             room -= slice_bytes
             if room == 0:
                 yield parts[0] if len(parts) == 1 else b"".join(parts)
-                parts, room = [], chunk_bytes
+                parts, room = [], chunk_bytes()
     if parts:
         yield parts[0] if len(parts) == 1 else b"".join(parts)
 

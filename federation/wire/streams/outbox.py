@@ -113,7 +113,8 @@ class Outbox:
         self._fresh = True  # whether nothing was sent on this link yet
         self._cached: frozenset[bytes] = frozenset()
         self._receiving: pb.TransferPosition | None = None
-        self._chunk_bytes = 0
+        self._chunk_bytes = self._resized_chunk_bytes = 0
+        self._unsent_bytes = 0
         self._pace: pacing.Pace | None = None
         self._linked = False
 
@@ -121,6 +122,19 @@ class Outbox:
     def waiting(self) -> frozenset[str]:
         """The ids of all unconfirmed messages."""
         return frozenset(self._waiting)
+
+    @property
+    def unsent_bytes(self) -> int:
+        """The rest of the message that is being sent."""
+        transfer = self._transfer if self._frames is not None else None
+        return self._unsent_bytes if transfer is not None and self.is_needed(transfer.transfer_id) else 0
+
+    def resize_chunks(self, chunk_bytes: int) -> None:
+        """Set the length of the next plain chunks. With a pace, the receiver's reports set it instead."""
+        self._resized_chunk_bytes = chunk_bytes
+
+    def _get_plain_bytes(self) -> int:
+        return limits.chunk_bytes(self._resized_chunk_bytes if self._pace is None else self._pace.chunk_bytes)
 
     def has_begun(self, message_id: str) -> bool:
         """Whether the receiver has the message, or its arrays are on their way."""
@@ -207,11 +221,12 @@ class Outbox:
         """Start a new connection with what the receiver announced. If `receiving` is empty, it has received
         nothing.
 
-        chunk_bytes: the longest chunk for this connection; 0 for any.
+        chunk_bytes: the length of differences, and that of plain chunks until it is changed; 0 for any.
         pace: holds chunks back until the receiver reports earlier ones with `arrived`.
         """
         self._linked = True
-        self._chunk_bytes, self._pace = chunk_bytes, pace
+        self._chunk_bytes = self._resized_chunk_bytes = chunk_bytes
+        self._pace = pace
         self._cached = frozenset(cached)
         self._receiving = receiving if receiving is not None and receiving.transfer_id else None
         self._frames = None
@@ -243,8 +258,10 @@ class Outbox:
                 if self._pace is not None and not self._pace.has_room:
                     return None
                 frame = next(self._frames, None)
-                if self._pace is not None and isinstance(frame, frames.Chunk):
-                    self._pace.sent(frame)
+                if isinstance(frame, frames.Chunk):
+                    self._unsent_bytes = transfer.total_bytes - frame.end
+                    if self._pace is not None:
+                        self._pace.sent(frame)
                 if frame is None or (isinstance(frame, frames.Chunk) and frame.end == transfer.total_bytes):
                     self._sent()
                 if frame is not None:
@@ -290,9 +307,9 @@ class Outbox:
         encoders = self._encoders(message, self._cached)
         begin = transfer.begin(receiving)
         begin.needs_held = self._needs_held = self._receiver_holds and bool(encoders)
-        self._frames = itertools.chain(
-            [begin], transfer.chunks(limits.chunk_bytes(self._chunk_bytes), encoders)
-        )
+        self._unsent_bytes = begin.total_bytes - begin.offset
+        chunks = transfer.chunks(limits.chunk_bytes(self._chunk_bytes), encoders, self._get_plain_bytes)
+        self._frames = itertools.chain([begin], chunks)
 
     def _is_of_a_predecessor(self, transfer: transfers.Outgoing, receiving: pb.TransferPosition) -> bool:
         """Whether the receiver has part of a message from an earlier process, which is also part

@@ -9,6 +9,9 @@ gave only 8 of 50 Mbit/s at 120 ms.
 Invariant: a sender that waits gets a report. Both sides count from the begin of a transfer, and the sender
 waits only while more bytes are under way than the receiver leaves unreported.
 
+A report also sets the length of the following chunks, from which both sides derive their limits. Each
+transfer begins with the welcome's length. A sender without `resizes_chunks` is never told another.
+
 Reports share the line with a download, and wait behind its chunks. That would look like a slow line. So the
 sender does not wait while it receives chunks itself, as a client does that finishes an earlier round.
 
@@ -36,20 +39,26 @@ class Arrivals:
     """The receiver's side of one connection."""
 
     def __init__(self, chunk_bytes: int) -> None:
-        self._step_bytes = REPORTED_CHUNKS * chunk_bytes
-        self._transfer_id = ""
+        self._first_chunk_bytes = self._chunk_bytes = chunk_bytes
+        self.transfer_id = ""
         self._unreported_bytes = 0
 
     def begin(self, transfer_id: str) -> None:
-        self._transfer_id, self._unreported_bytes = transfer_id, 0
+        self.transfer_id, self._unreported_bytes = transfer_id, 0
+        self._chunk_bytes = self._first_chunk_bytes
 
-    def count(self, chunk: frames.Chunk) -> pb.TransferPosition | None:
-        """Return the position to report, if one is due. A later report replaces an unsent one."""
+    def count(self, chunk: frames.Chunk) -> bool:
+        """Return whether a report is due."""
         self._unreported_bytes += len(chunk.data)
-        if self._unreported_bytes < self._step_bytes:
-            return None
-        self._unreported_bytes = 0
-        return pb.TransferPosition(transfer_id=self._transfer_id, offset=chunk.end)
+        return self._unreported_bytes >= REPORTED_CHUNKS * self._chunk_bytes
+
+    def report(self, chunk: frames.Chunk, chunk_bytes: int) -> pb.TransferPosition:
+        """Return the report after a chunk, with the length of the next ones. It replaces an unsent report."""
+        self._unreported_bytes, self._chunk_bytes = 0, chunk_bytes
+        position = pb.TransferPosition(transfer_id=self.transfer_id, offset=chunk.end)
+        if chunk_bytes != self._first_chunk_bytes:
+            position.chunk_bytes = chunk_bytes
+        return position
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -72,7 +81,7 @@ class Pace:
     """
 
     def __init__(self, chunk_bytes: int, round_trip_seconds: float, clock: Callable[[], float]) -> None:
-        self._least_bytes = FEWEST_CHUNKS_AHEAD * chunk_bytes
+        self._first_chunk_bytes = self.chunk_bytes = chunk_bytes
         self._round_trip_seconds = round_trip_seconds
         self._clock = clock
         self._speeds = collections.deque([0.0], maxlen=_REMEMBERED_SPEEDS)
@@ -84,11 +93,12 @@ class Pace:
     @property
     def has_room(self) -> bool:
         """Whether the next chunk may be sent."""
-        limit_bytes = max(self._least_bytes, GAIN * max(self._speeds) * self._round_trip_seconds)
+        least_bytes = FEWEST_CHUNKS_AHEAD * self.chunk_bytes
+        limit_bytes = max(least_bytes, GAIN * max(self._speeds) * self._round_trip_seconds)
         return self._reports_are_late or self._sent_bytes - self._arrived_bytes < limit_bytes
 
     def begin(self, transfer_id: str) -> None:
-        self._transfer_id = transfer_id
+        self._transfer_id, self.chunk_bytes = transfer_id, self._first_chunk_bytes
         self._under_way.clear()
         self._sent_bytes = self._arrived_bytes = 0
         self._reports_are_late = False
@@ -103,9 +113,11 @@ class Pace:
 
     def arrived(self, position: pb.TransferPosition) -> None:
         """Take a report. One about an earlier transfer has no effect."""
+        if position.transfer_id != self._transfer_id:
+            return
+        self.chunk_bytes = position.chunk_bytes or self._first_chunk_bytes
         chunk = None
-        is_current = position.transfer_id == self._transfer_id
-        while is_current and self._under_way and self._under_way[0].end <= position.offset:
+        while self._under_way and self._under_way[0].end <= position.offset:
             chunk = self._under_way.popleft()
         if chunk is None:
             return

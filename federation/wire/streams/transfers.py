@@ -341,19 +341,25 @@ class Outgoing:
         )
 
     def chunks(
-        self, chunk_bytes: int = wire_limits.CHUNK_BYTES, encoders: Mapping[bytes, Encode] | None = None
+        self,
+        chunk_bytes: int = wire_limits.CHUNK_BYTES,
+        encoders: Mapping[bytes, Encode] | None = None,
+        plain_bytes: Callable[[], int] | None = None,
     ) -> Iterator[frames.Chunk]:
         """Yield the chunks after `begin`, until the end or until the message is confirmed.
 
         encoders: for the arrays that are sent as differences, by digest.
+        plain_bytes: returns the length of the next plain chunk. Differences keep `chunk_bytes`, because
+            receivers share their encoded blocks.
         """
+        plain_bytes = plain_bytes or (lambda: chunk_bytes)
         start, encoder_of = 0, (encoders or {}).get
         for encode, run in itertools.groupby(
             self._message.pieces(self._cached), lambda piece: encoder_of(piece[0])
         ):
             pieces, position = [piece for _, piece in run], self.offset - start
             blocks = (
-                zip(codec.cut(pieces, position, chunk_bytes), itertools.repeat(0))
+                zip(codec.cut(pieces, position, plain_bytes), itertools.repeat(0))
                 if encode is None
                 else _encoded_blocks(pieces[0], encode, position, chunk_bytes)
             )

@@ -14,6 +14,7 @@ from flwr.serverapp.strategy import FedAvg
 
 from coordinator.aggregator import progress_collector
 from coordinator.aggregator.driver import mailbox
+from coordinator.aggregator.exchange import chunk_sizes
 from coordinator.aggregator.exchange import server as exchange_server
 from coordinator.aggregator.rounds import events
 from edge_agent.client import config
@@ -162,20 +163,21 @@ class Frames(progress_collector.Collector):
                 self.lengths[way].append(length)
 
 
-@pytest.mark.parametrize("clusters", [2, 32])
-def test_chunks_are_as_long_as_the_number_of_clients_allows(tmp_path: Path, clusters: int) -> None:
-    """Both ways, since a chunk of every client is in memory at once; the model is whole all the same."""
-    progress, longest = Frames(), exchange_server.chunk_bytes(clusters)
-    with fakes.Federation(tmp_path, progress=progress, chunk_bytes=longest) as federation:
+@pytest.mark.parametrize("is_local", [False, True])
+@pytest.mark.parametrize("clusters", [2, 1000])
+def test_a_client_that_transfers_alone_gets_the_longest_chunks(
+    tmp_path: Path, clusters: int, is_local: bool
+) -> None:
+    """In both directions, however many clusters wait."""
+    progress, shortest = Frames(), chunk_sizes.divide(clusters)
+    with fakes.Federation(tmp_path, progress=progress, chunk_bytes=shortest, is_local=is_local) as federation:
         federation.expect("zurich")
         federation.client("zurich", adds(1))
         federation.started()
-        (reply,) = federation.grid.send_and_receive(messages(model(1, size=300_000), ("zurich",)))
-    assert np.array_equal(reply.content["arrays"]["0"].numpy(), np.full(300_000, 2, np.float32))  # type: ignore[union-attr]
-    assert {way: max(lengths) for way, lengths in progress.lengths.items()} == {
-        "sent": longest,
-        "received": longest,
-    }
+        (reply,) = federation.grid.send_and_receive(messages(model(1, size=3_000_000), ("zurich",)))
+    assert np.array_equal(reply.content["arrays"]["0"].numpy(), np.full(3_000_000, 2, np.float32))  # type: ignore[union-attr]
+    for lengths in progress.lengths.values():
+        assert (lengths[0], max(lengths)) == (shortest, 2**20)
 
 
 def test_many_clients_have_no_more_in_memory_than_few() -> None:
@@ -184,14 +186,14 @@ def test_many_clients_have_no_more_in_memory_than_few() -> None:
     """
     for clusters in (2, 4, 8, 16, 32):
         options = dict(exchange_server.server_options(clusters))
-        assert clusters * exchange_server.chunk_bytes(clusters) == exchange_server.CHUNKS_BYTES
+        assert clusters * chunk_sizes.divide(clusters) == chunk_sizes.CHUNKS_BYTES
         assert (
             1.5 * 2**20
             <= options["grpc.http2.lookahead_bytes"]
             <= max(1.5 * 2**20, exchange_server.WINDOWS_BYTES / clusters)
         )
-    assert exchange_server.chunk_bytes(1) == wire_limits.CHUNK_BYTES
-    assert exchange_server.chunk_bytes(1000) == exchange_server.SHORTEST_CHUNK_BYTES
+    assert chunk_sizes.divide(1) == wire_limits.CHUNK_BYTES
+    assert chunk_sizes.divide(1000) == chunk_sizes.SHORTEST_CHUNK_BYTES
 
 
 def test_state_is_kept_between_messages(federation: fakes.Federation) -> None:

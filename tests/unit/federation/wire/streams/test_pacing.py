@@ -4,6 +4,7 @@ import asyncio
 import collections
 import dataclasses
 import itertools
+from collections.abc import Iterator
 
 import numpy as np
 import pytest
@@ -27,6 +28,7 @@ class Line:
     round_trip_seconds: float
     now: float = 0.0
     most_ahead_bytes: int = 0
+    granted_bytes: Iterator[int] = dataclasses.field(default_factory=lambda: itertools.repeat(CHUNK_BYTES))
 
     def __post_init__(self) -> None:
         self.box = outbox.Outbox(receiver_holds=False)
@@ -47,7 +49,8 @@ class Line:
                     continue
                 sent_bytes = frame.end
                 free_at = max(free_at, self.now) + len(frame.data) / self.bytes_per_second
-                if (position := arrivals.count(frame)) is not None:
+                if arrivals.count(frame):
+                    position = arrivals.report(frame, next(self.granted_bytes))
                     reports.append((free_at + self.round_trip_seconds, position))
             self.most_ahead_bytes = max(self.most_ahead_bytes, sent_bytes - reported_bytes)
             if sent_bytes == total_bytes:
@@ -81,6 +84,12 @@ def test_a_far_client_fills_its_line(megabits: int, round_trip_seconds: float) -
 def test_every_upload_ends(sizes: list[int], round_trip_seconds: float) -> None:
     line = Line(MB, round_trip_seconds)
     assert all(line.upload(size_bytes) > 0 for size_bytes in sizes)
+
+
+@given(st.lists(st.integers(CHUNK_BYTES, 16 * CHUNK_BYTES), min_size=1, max_size=5), st.floats(1e-5, 1))
+def test_every_upload_ends_while_its_chunks_grow_and_shrink(lengths: list[int], round_trip: float) -> None:
+    line = Line(MB, round_trip, granted_bytes=itertools.cycle(lengths))
+    assert line.upload(6 * MB) > 0 and line.upload(MB) > 0
 
 
 def test_a_report_about_an_earlier_reply_makes_no_room() -> None:

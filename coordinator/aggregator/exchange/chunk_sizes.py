@@ -1,0 +1,107 @@
+"""Sizes chunks by the transfers that are under way, so that clients that only wait cost nothing.
+
+Long chunks save CPU time and short ones save memory. A session's welcome has the length at which all clients
+can transfer at once. While few of them do, each gets a larger share of the same memory.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Hashable
+
+from federation.wire import limits as wire_limits
+
+CHUNKS_BYTES = 2 * 1024 * 1024
+"""One chunk of every transfer together. Python, gRPC and TLS hold several copies of each, which determines
+how memory grows with the number of clients. An idle connection needs 0.1 MB.
+"""
+
+SHORTEST_CHUNK_BYTES = 64 * 1024
+"""Used from 32 transfers on. Chunks of 32 KiB would take a third longer than these and save 4 MB."""
+
+TURNS = CHUNKS_BYTES // wire_limits.CHUNK_BYTES
+"""How many transfers can have the longest chunks."""
+
+TURN_SECONDS = 0.25
+"""How long a download can make another wait, because its client may have stopped reading."""
+
+
+def divide(transfers: int) -> int:
+    """Return the length of chunks if this many transfers get equal shares."""
+    return min(max(CHUNKS_BYTES // transfers, SHORTEST_CHUNK_BYTES), wire_limits.CHUNK_BYTES)
+
+
+class Shares:
+    """The length of the chunks of each transfer that is under way in one direction.
+
+    Invariant: the lengths above their transfers' `shortest_bytes` add up to at most CHUNKS_BYTES. So a
+    transfer that began alone must shorten its chunks before later ones get their full share.
+    """
+
+    def __init__(self) -> None:
+        self._lengths: dict[Hashable, int] = {}
+        self._total_bytes = 0
+
+    def take(self, transfer: Hashable, shortest_bytes: int, longest_bytes: int) -> int:
+        """Return the length of a transfer's next chunks. It counts until the next call, or `release`."""
+        self.release(transfer)
+        share_bytes = min(divide(len(self._lengths) + 1), CHUNKS_BYTES - self._total_bytes, longest_bytes)
+        length = self._lengths[transfer] = max(share_bytes, shortest_bytes)
+        self._total_bytes += length
+        return length
+
+    def release(self, transfer: Hashable) -> None:
+        self._total_bytes -= self._lengths.pop(transfer, 0)
+
+
+class Turns:
+    """Lets downloads run a few at a time, so that they get long chunks. Use it on the event loop.
+
+    This suits only clients on the aggregator's machine. CPU time limits them, so they finish sooner one after
+    the other. Elsewhere, waiting would leave the other clients' links unused.
+    """
+
+    def __init__(self, turn_seconds: float = TURN_SECONDS) -> None:
+        self._turn_seconds = turn_seconds
+        self._waiting: dict[Hashable, Callable[[], object]] = {}
+        self._timers: dict[Hashable, asyncio.TimerHandle] = {}
+        """Of the downloads that make others wait."""
+        self._admitted: set[Hashable] = set()
+
+    def may_send(self, download: Hashable, wake: Callable[[], object]) -> bool:
+        """Return whether a download may continue. If not, `wake` is called when it may."""
+        if download not in self._admitted:
+            self._waiting[download] = wake
+            self._admit()
+        return download in self._admitted
+
+    def release(self, download: Hashable) -> None:
+        self._waiting.pop(download, None)
+        self._admitted.discard(download)
+        self._end_turn(download)
+
+    def _end_turn(self, download: Hashable) -> None:
+        if (timer := self._timers.pop(download, None)) is not None:
+            timer.cancel()
+            self._admit()
+
+    def _admit(self) -> None:
+        while self._waiting and len(self._timers) < TURNS:
+            download = next(iter(self._waiting))
+            loop = asyncio.get_running_loop()
+            self._timers[download] = loop.call_later(self._turn_seconds, self._end_turn, download)
+            self._admitted.add(download)
+            self._waiting.pop(download)()
+
+
+class Transfers:
+    """What the sessions of a training share. is_local: the clients connect over loopback."""
+
+    def __init__(self, *, is_local: bool = False) -> None:
+        self.uploads, self.downloads = Shares(), Shares()
+        self.turns = Turns() if is_local else None
+
+    def end_download(self, download: Hashable) -> None:
+        self.downloads.release(download)
+        if self.turns is not None:
+            self.turns.release(download)
