@@ -23,7 +23,7 @@ TURNS = CHUNKS_BYTES // wire_limits.CHUNK_BYTES
 """How many transfers can have the longest chunks."""
 
 TURN_SECONDS = 0.25
-"""How long a download can make another wait, because its client may have stopped reading."""
+"""How long a transfer can make another wait, because its client may be frozen."""
 
 
 def divide(transfers: int) -> int:
@@ -55,7 +55,7 @@ class Shares:
 
 
 class Turns:
-    """Lets downloads run a few at a time, so that they get long chunks. Use it on the event loop.
+    """Lets transfers run a few at a time, so that they get long chunks. Use it on the event loop.
 
     This suits only clients on the aggregator's machine. CPU time limits them, so they finish sooner one after
     the other. Elsewhere, waiting would leave the other clients' links unused.
@@ -65,43 +65,53 @@ class Turns:
         self._turn_seconds = turn_seconds
         self._waiting: dict[Hashable, Callable[[], object]] = {}
         self._timers: dict[Hashable, asyncio.TimerHandle] = {}
-        """Of the downloads that make others wait."""
+        """Of the transfers that make others wait."""
         self._admitted: set[Hashable] = set()
 
-    def may_send(self, download: Hashable, wake: Callable[[], object]) -> bool:
-        """Return whether a download may continue. If not, `wake` is called when it may."""
-        if download not in self._admitted:
-            self._waiting[download] = wake
+    def may_send(self, transfer: Hashable, wake: Callable[[], object]) -> bool:
+        """Return whether a transfer may continue. If not, `wake` is called when it may."""
+        if transfer not in self._admitted:
+            self._waiting[transfer] = wake
             self._admit()
-        return download in self._admitted
+        return transfer in self._admitted
 
-    def release(self, download: Hashable) -> None:
-        self._waiting.pop(download, None)
-        self._admitted.discard(download)
-        self._end_turn(download)
+    def release(self, transfer: Hashable) -> None:
+        self._waiting.pop(transfer, None)
+        self._admitted.discard(transfer)
+        self._end_turn(transfer)
 
-    def _end_turn(self, download: Hashable) -> None:
-        if (timer := self._timers.pop(download, None)) is not None:
+    def _end_turn(self, transfer: Hashable) -> None:
+        if (timer := self._timers.pop(transfer, None)) is not None:
             timer.cancel()
             self._admit()
 
     def _admit(self) -> None:
         while self._waiting and len(self._timers) < TURNS:
-            download = next(iter(self._waiting))
+            transfer = next(iter(self._waiting))
             loop = asyncio.get_running_loop()
-            self._timers[download] = loop.call_later(self._turn_seconds, self._end_turn, download)
-            self._admitted.add(download)
-            self._waiting.pop(download)()
+            self._timers[transfer] = loop.call_later(self._turn_seconds, self._end_turn, transfer)
+            self._admitted.add(transfer)
+            self._waiting.pop(transfer)()
 
 
-class Transfers:
-    """What the sessions of a training share. is_local: the clients connect over loopback."""
+class Direction:
+    """What all uploads of a training share, or all its downloads. is_local: the clients use loopback."""
 
-    def __init__(self, *, is_local: bool = False) -> None:
-        self.uploads, self.downloads = Shares(), Shares()
-        self.turns = Turns() if is_local else None
+    def __init__(self, *, is_local: bool) -> None:
+        self._shares = Shares()
+        self._turns = Turns() if is_local else None
 
-    def end_download(self, download: Hashable) -> None:
-        self.downloads.release(download)
-        if self.turns is not None:
-            self.turns.release(download)
+    def take(
+        self, transfer: Hashable, shortest_bytes: int, longest_bytes: int, wake: Callable[[], object]
+    ) -> int | None:
+        """Return the length of a transfer's next chunks; None if it must wait until `wake` is called."""
+        # A client with a bandwidth limit, or one whose chunks cannot grow, would gain nothing by waiting.
+        may_gain = shortest_bytes < longest_bytes == wire_limits.CHUNK_BYTES
+        if may_gain and self._turns is not None and not self._turns.may_send(transfer, wake):
+            return None
+        return self._shares.take(transfer, shortest_bytes, longest_bytes)
+
+    def release(self, transfer: Hashable) -> None:
+        self._shares.release(transfer)
+        if self._turns is not None:
+            self._turns.release(transfer)

@@ -159,8 +159,9 @@ class Session:
         write: Callable[[Sequence[frames.Outgoing]], Any],
         driver: core.Driver,
         traffic: traffic_module.Traffic,
-        shared: chunk_sizes.Transfers,
         *,
+        uploads: chunk_sizes.Direction,
+        downloads: chunk_sizes.Direction,
         longest_chunk_bytes: int,
         paces: bool,
         short_wait_seconds: float,
@@ -169,11 +170,8 @@ class Session:
         self._write = write
         self._driver = driver
         self.traffic = traffic
-        self._shared = shared
+        self._uploads, self._downloads = uploads, downloads
         self._chunk_range = client.chunk_bytes, longest_chunk_bytes
-        # A client with a bandwidth limit, or one whose chunks cannot grow, would gain nothing by waiting.
-        takes_turns = client.chunk_bytes < longest_chunk_bytes == wire_limits.CHUNK_BYTES
-        self._turns = shared.turns if takes_turns else None
         self._encoding = pb.ReplyEncoding()
         self._ended = asyncio.Event()
         self._frame_queue = outbox.FrameQueue(client.outbox, lambda begin: pb.AggregatorFrame(begin=begin))
@@ -181,8 +179,6 @@ class Session:
         self._confirmations = acknowledgements.Confirmations(self._frame_queue, self._wake.set)
         self._confirmations.short_wait_seconds = short_wait_seconds
         self._arrivals = pacing.Arrivals(client.chunk_bytes) if paces else None
-        self._arrived: pb.TransferPosition | None = None
-        """The next report. Only the latest waits, because a client may never read them."""
         self._reply_bytes = 0
         self._terminating = False
         self.open = True
@@ -237,7 +233,7 @@ class Session:
         received = pb.TransferReceived(transfer_id=outbox.reply_id(message_id))
         self.traffic.reply_confirmed(received.transfer_id)
         if self._arrivals is not None and self._arrivals.transfer_id == received.transfer_id:
-            self._shared.uploads.release(self)  # a client does not finish a reply that was refused
+            self._end_upload()  # a client does not finish a reply that was refused
         self.announce_encoding()
         self._confirmations.add(pb.AggregatorFrame(received=received), self._reply_bytes)
 
@@ -248,16 +244,27 @@ class Session:
             self._reply_bytes = frame.total_bytes
         if self._arrivals is None:
             return
-        uploads = self._shared.uploads
         if not isinstance(frame, frames.Chunk):
+            self._end_upload()
             self._arrivals.begin(frame.transfer_id)
-            uploads.take(self, self._client.chunk_bytes, self._client.chunk_bytes)
-            return
-        if self._arrivals.count(frame):
-            self._arrived = self._arrivals.report(frame, uploads.take(self, *self._chunk_range))
-            self._wake.set()
-        if frame.end >= self._reply_bytes:
-            uploads.release(self)
+        elif frame.end >= self._reply_bytes:
+            self._end_upload()
+        else:
+            self._arrivals.count(frame)
+            if self._arrivals.is_due:
+                self._wake.set()
+
+    def _end_upload(self) -> None:
+        self._uploads.release(self)
+        if self._arrivals is not None:
+            self._arrivals.end()
+
+    def _report_upload(self) -> None:
+        """Tell the client how far its reply is, and how long its next chunks are. Until then it waits."""
+        if self._arrivals is not None and self._arrivals.is_due:
+            chunk_bytes = self._uploads.take(self, *self._chunk_range, self._wake.set)
+            if chunk_bytes is not None:
+                self._frame_queue.send(pb.AggregatorFrame(arrived=self._arrivals.report(chunk_bytes)))
 
     def withdraw(self, message_id: str, hang_seconds: float) -> None:
         self._client.outbox.drop(message_id)
@@ -280,8 +287,8 @@ class Session:
             self.open = False
             self._client.outbox.link_lost()
             self.traffic.link_lost()
-            self._shared.uploads.release(self)
-            self._shared.end_download(self)
+            self._uploads.release(self)
+            self._downloads.release(self)
             self._wake.set()
             self._end_soon()
 
@@ -298,9 +305,8 @@ class Session:
         while (self.open or self._frame_queue) and not reader.done():
             self._wake.clear()
             is_active = self.open and not self._terminating
-            if self._arrived is not None and is_active:
-                self._frame_queue.send(pb.AggregatorFrame(arrived=self._arrived))
-                self._arrived = None
+            if is_active:
+                self._report_upload()
             together = self._frame_queue.next(messages=is_active and self._size_download())
             if together:
                 self.traffic.sending(together)
@@ -315,11 +321,11 @@ class Session:
     def _size_download(self) -> bool:
         """Set the length of the next chunk. Return False if the download must wait for its turn."""
         box = self._client.outbox
+        chunk_bytes: int | None = self._client.chunk_bytes
         if box.unsent_bytes <= self._client.chunk_bytes:
-            self._shared.end_download(self)
-            box.resize_chunks(self._client.chunk_bytes)
-        elif self._turns is None or self._turns.may_send(self, self._wake.set):
-            box.resize_chunks(self._shared.downloads.take(self, *self._chunk_range))
+            self._downloads.release(self)
         else:
-            return False
-        return True
+            chunk_bytes = self._downloads.take(self, *self._chunk_range, self._wake.set)
+        if chunk_bytes is not None:
+            box.resize_chunks(chunk_bytes)
+        return chunk_bytes is not None

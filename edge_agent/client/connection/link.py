@@ -297,8 +297,8 @@ class ExchangeLink:
 
     async def _read(self, call: grpc.aio.StreamStreamCall) -> End | None:
         while (together := await call.read()) is not grpc.aio.EOF:
-            for frame in together:
-                if (end := self._on_frame(frame)) is not None:
+            while together:  # keep no chunk while waiting, because a pool has hundreds of idle links
+                if (end := self._on_frame(together.pop(0))) is not None:
                     return end
         return None
 

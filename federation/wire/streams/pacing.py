@@ -41,21 +41,28 @@ class Arrivals:
     def __init__(self, chunk_bytes: int) -> None:
         self._first_chunk_bytes = self._chunk_bytes = chunk_bytes
         self.transfer_id = ""
-        self._unreported_bytes = 0
+        self._unreported_bytes = self._offset = 0
 
     def begin(self, transfer_id: str) -> None:
         self.transfer_id, self._unreported_bytes = transfer_id, 0
         self._chunk_bytes = self._first_chunk_bytes
 
-    def count(self, chunk: frames.Chunk) -> bool:
-        """Return whether a report is due."""
-        self._unreported_bytes += len(chunk.data)
-        return self._unreported_bytes >= REPORTED_CHUNKS * self._chunk_bytes
+    def end(self) -> None:
+        """The transfer is complete or confirmed, so its sender needs no further report."""
+        self.transfer_id = ""
 
-    def report(self, chunk: frames.Chunk, chunk_bytes: int) -> pb.TransferPosition:
-        """Return the report after a chunk, with the length of the next ones. It replaces an unsent report."""
+    def count(self, chunk: frames.Chunk) -> None:
+        self._unreported_bytes += len(chunk.data)
+        self._offset = chunk.end
+
+    @property
+    def is_due(self) -> bool:
+        return bool(self.transfer_id) and self._unreported_bytes >= REPORTED_CHUNKS * self._chunk_bytes
+
+    def report(self, chunk_bytes: int) -> pb.TransferPosition:
+        """Return how far the transfer has arrived, with the length of its next chunks."""
         self._unreported_bytes, self._chunk_bytes = 0, chunk_bytes
-        position = pb.TransferPosition(transfer_id=self.transfer_id, offset=chunk.end)
+        position = pb.TransferPosition(transfer_id=self.transfer_id, offset=self._offset)
         if chunk_bytes != self._first_chunk_bytes:
             position.chunk_bytes = chunk_bytes
         return position

@@ -49,8 +49,9 @@ class Line:
                     continue
                 sent_bytes = frame.end
                 free_at = max(free_at, self.now) + len(frame.data) / self.bytes_per_second
-                if arrivals.count(frame):
-                    position = arrivals.report(frame, next(self.granted_bytes))
+                arrivals.count(frame)
+                if arrivals.is_due:
+                    position = arrivals.report(next(self.granted_bytes))
                     reports.append((free_at + self.round_trip_seconds, position))
             self.most_ahead_bytes = max(self.most_ahead_bytes, sent_bytes - reported_bytes)
             if sent_bytes == total_bytes:
