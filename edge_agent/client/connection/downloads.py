@@ -7,6 +7,7 @@ from collections.abc import Callable
 
 from flwr.app import Array, Message
 
+from edge_agent.client.connection import shared_arrays
 from federation.flower import arrays as flower_arrays
 from federation.flower import messages as flower_messages
 from federation.system import allocator, failpoints, large_bytes
@@ -22,7 +23,7 @@ class Downloads:
     """The message that is arriving, and the arrays of the last one, which the next may refer to.
 
     confirm: receives the id and the size of each complete transfer.
-    share: takes a received array's digest and bytes, and may return an equal object.
+    shared: the arrays that the other clients of this process have received; None if there are no others.
     clock: returns seconds.
     """
 
@@ -31,10 +32,10 @@ class Downloads:
         *,
         on_message: Callable[[Message], None],
         confirm: Callable[[str, int], None],
-        share: Callable[[bytes, bytes], bytes],
+        shared: shared_arrays.SharedArrays | None,
         clock: Callable[[], float],
     ) -> None:
-        self._on_message, self._confirm, self._share, self._clock = on_message, confirm, share, clock
+        self._on_message, self._confirm, self._shared, self._clock = on_message, confirm, shared, clock
         # All three are by digest: incomplete arrays, complete ones, and those of the last message.
         self._incomplete: dict[bytes, large_bytes.Builder] = {}
         self._received: dict[bytes, bytes] = {}
@@ -79,9 +80,9 @@ class Downloads:
                     self._confirm(header.message_id, self._total_bytes)
                 case transfers.TransferRepeated(transfer_id):
                     self._confirm(transfer_id, self._total_bytes)
-                case codec.ArrayReceived(digest):
+                case codec.ArrayReceived(digest) if digest in self._incomplete:
                     content = self._incomplete.pop(digest).finish()
-                    self._received[digest] = self._share(digest, content)
+                    self._received[digest] = self._shared.share(digest, content) if self._shared else content
                 case transfers.TransferAbandoned():
                     self._incomplete.clear()
                     self._received.clear()
@@ -118,5 +119,15 @@ class Downloads:
 
     def _open_sink(self, entry: pb.ArrayEntry) -> codec.Sink:
         # The sink gets views of the frames that gRPC received, so the builder makes the only copy.
-        builder = self._incomplete[entry.digest] = large_bytes.Builder(entry.length_bytes)
-        return builder.append
+        self._incomplete[entry.digest] = large_bytes.Builder(entry.length_bytes)
+        return functools.partial(self._append, entry.digest)
+
+    def _append(self, digest: bytes, part: memoryview) -> codec.Use | None:
+        """Collect a part of an array, until another client of this process has the whole array."""
+        if digest in self._incomplete and self._shared and (content := self._shared.get(digest)) is not None:
+            del self._incomplete[digest]
+            self._received[digest] = content
+        if digest not in self._incomplete:
+            return codec.Use.NOT_NEEDED
+        self._incomplete[digest].append(part)
+        return None

@@ -17,7 +17,7 @@ from typing import NoReturn
 
 from flwr.app import Message
 
-from edge_agent.client.connection import app_output, dialer, downloads
+from edge_agent.client.connection import app_output, dialer, downloads, shared_arrays
 from edge_agent.client.connection.dialer import End as End
 from federation.system import failpoints, tasks
 from federation.system.version import VERSION
@@ -51,7 +51,7 @@ class ExchangeLink:
         on_overdue: Callable[[float], object] = lambda _: None,
         rng: random.Random,
         loop: asyncio.AbstractEventLoop | None = None,
-        share: Callable[[bytes, bytes], bytes] = lambda _, content: content,
+        shared: shared_arrays.SharedArrays | None = None,
         output: app_output.Lines | None = None,
     ) -> None:
         """Store the callbacks. They are called on the link's thread and must not block.
@@ -60,7 +60,7 @@ class ExchangeLink:
         on_withdrawn: receives the id of each message whose reply is no longer needed.
         on_overdue: receives `hang_seconds` with each such message.
         loop: one that many links share. The caller then awaits `run` on it, in place of `start`.
-        share: takes a received array's digest and bytes, and may return an equal object.
+        shared: the arrays that all links on that loop have received.
         output: the app's lines, which are sent if the aggregator and the gate want them.
         """
         self._dialer = dialer.Dialer(address, server_name, credential_directory, rng)
@@ -79,7 +79,7 @@ class ExchangeLink:
         self._loop = loop or asyncio.new_event_loop()
         self._wake = asyncio.Event()
         self.downloads = downloads.Downloads(
-            on_message=on_message, confirm=self._confirm, share=share, clock=self._loop.time
+            on_message=on_message, confirm=self._confirm, shared=shared, clock=self._loop.time
         )
         self._output = app_output.Batches(output, self._loop.time)
         self._confirmations = acknowledgements.Confirmations(self._frame_queue, self._wake.set)

@@ -252,6 +252,13 @@ def slice_of(piece: Buffer | ByteSource, position: int, length: int) -> Buffer:
 # --- decoding ---------------------------------------------------------------------------------------
 
 
+class Use(enum.Enum):
+    """What a sink may return."""
+
+    NOT_NEEDED = enum.auto()
+    """The receiver has a verified array with this digest, and uses that. So these bytes are not hashed."""
+
+
 class _State(enum.Enum):
     PREAMBLE = enum.auto()
     HEADER = enum.auto()
@@ -420,14 +427,19 @@ class MessageDecoder:
     def _array_bytes(self, view: memoryview, events: list[Event]) -> int:
         entry = self._entry
         run = view[: entry.length_bytes - self._entry_position]
-        self._hash.update(run)
+        is_needed = True
         if self._sink is not None:
-            self._sink(run)
+            is_needed = self._sink(run) is not Use.NOT_NEEDED
         else:
             events.append(ArrayBytes(entry.digest, self._entry_position, run))
+        if is_needed:
+            self._hash.update(run)
         self._entry_position += len(run)
         if self._entry_position == entry.length_bytes:
-            self._verify(events)
+            if is_needed:
+                self._verify(events)
+            else:
+                events.append(ArrayReceived(entry.digest))
             self._next_array(events)
         return len(run)
 

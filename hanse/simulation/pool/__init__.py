@@ -6,7 +6,7 @@
 - `process_state`: what makes a turn look like a process of its own; `app_modules`, `random_state` and
   `exit_handlers` help.
 - `leftovers`, `library_data`: find what a turn leaves behind for the next edge. Such an app leaves the pool.
-- `edge_logs`: gives each edge its log files. `shared_arrays` keeps one copy of a received model.
+- `edge_logs`: gives each edge its log files.
 
 Start reading in `hosting`.
 """

@@ -31,7 +31,7 @@ from flwr.app import Message
 
 from edge_agent.client import app, message_handler, shutdown, startup
 from edge_agent.client import config as client_config
-from edge_agent.client.connection import link
+from edge_agent.client.connection import link, shared_arrays
 from edge_agent.client.health import garbage, hangs
 from edge_agent.client.state import saved_state
 from federation.api.statuses import reasons
@@ -49,7 +49,6 @@ from hanse.simulation.pool import (
     leftovers,
     library_data,
     process_state,
-    shared_arrays,
     torch_compiler,
 )
 
@@ -98,7 +97,7 @@ class _HostedClient:
             on_overdue=self.watchdog.limit,
             rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)
             loop=asyncio.get_running_loop(),
-            share=arrays.share,
+            shared=arrays,
         )
         self.in_turn = threading.Lock()
         self.took_step = {step: asyncio.Event() for step in _Step}

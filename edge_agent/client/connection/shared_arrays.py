@@ -12,6 +12,9 @@ class SharedArrays:
     def __init__(self) -> None:
         self._arrays = collections.OrderedDict[bytes, bytes]()
 
+    def get(self, digest: bytes) -> bytes | None:
+        return self._arrays.get(digest)
+
     def share(self, digest: bytes, content: bytes) -> bytes:
         """Return the first copy with this digest. Each call also forgets up to two that no client holds."""
         shared = self._arrays.setdefault(digest, content)
