@@ -21,6 +21,7 @@ from federation.system import durable
 from federation.wire import hanse_pb2 as pb
 from federation.wire import limits as wire_limits
 from federation.wire.network import addresses, keepalive
+from federation.wire.streams import exchange_call
 
 import grpc.aio  # isort: skip  (after federation.trust, which sets gRPC's TLS versions)
 
@@ -70,6 +71,7 @@ def server_options(clusters: int) -> list[tuple[str, int]]:
         ("grpc.http2.bdp_probe", 0),
         ("grpc.http2.lookahead_bytes", window),
         ("grpc.experimental.tcp_max_read_chunk_size", 256 * 1024),
+        exchange_call.READ_BUFFER_OPTION,
     ]
 
 
