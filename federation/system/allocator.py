@@ -26,6 +26,11 @@ KEPT_FREE_BYTES = 64 * 1024 * 1024
 CLIENT_KEPT_FREE_BYTES = 8 * 1024 * 1024
 """The same for each of a client's heaps. 64 MiB would raise its peak by half a model of 100 MB."""
 
+POOL_KEPT_FREE_BYTES = 128 * 1024 * 1024
+"""The same for a process with many clients, whose next turn needs that memory again. With 8 MiB, the page
+faults of a small CNN took 7 % of its training's time.
+"""
+
 ARENAS = 1
 """The number of heaps in an aggregator. With one heap, the app's thread can reuse what the event loop has
 freed. Rounds take as long as with two (1 and 100 MB).

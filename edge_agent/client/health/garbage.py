@@ -23,9 +23,10 @@ LONG_MESSAGE_SECONDS = 1.0
 
 
 class Collector:
-    """Belongs to the thread that runs the app."""
+    """Belongs to the thread that runs the app. growth_bytes: see GROWTH_BYTES."""
 
-    def __init__(self) -> None:
+    def __init__(self, growth_bytes: int = GROWTH_BYTES) -> None:
+        self._growth_bytes = growth_bytes
         self._least_bytes = _measure_memory()
         self._began_at, self._is_large = 0.0, False
 
@@ -38,7 +39,7 @@ class Collector:
         self._least_bytes = min(self._least_bytes, used_bytes)
         if self._is_large:
             gc.collect()
-        elif used_bytes - self._least_bytes >= GROWTH_BYTES:
+        elif used_bytes - self._least_bytes >= self._growth_bytes:
             gc.collect()
             allocator.return_free_pages()  # otherwise the next model would not show as growth
             self._least_bytes = _measure_memory()

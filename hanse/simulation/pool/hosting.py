@@ -139,7 +139,7 @@ class Host:
     def run(self, agents: socket.socket) -> NoReturn:
         app_modules.share_imported()
         threading.Thread(target=self._run_links, args=(agents,), name="exchange", daemon=True).start()
-        collector = garbage.Collector()
+        collector = garbage.Collector(allocator.POOL_KEPT_FREE_BYTES)
         with self._leftovers.watching():
             while (turn := self._turns.get()) is not None and not self._is_closing:
                 hosted, task = turn
@@ -334,7 +334,7 @@ def main() -> None:
     agents = socket.socket(fileno=os.dup(0))
     with pathlib.Path(os.devnull).open("rb") as nothing:
         os.dup2(nothing.fileno(), 0)
-    allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.CLIENT_KEPT_FREE_BYTES)
+    allocator.return_large_blocks(arenas=None, kept_free_bytes=allocator.POOL_KEPT_FREE_BYTES)
     operating_system.stop_syncing()  # as in the agents' process
     tls.require()
     torch_compiler.avoid_workers()
