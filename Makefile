@@ -170,6 +170,7 @@ promises:  ## list what Hanse promises its users, the tests that show it, and th
 
 bench:  ## measure Hanse, stock Flower and NVFLARE side by side, and write docs/reference/benchmarks.md
 	@$(ENVIRONMENT) .venv-bench bench dev torch lora nvflare
+	@$(ENVIRONMENT) .venv-pfl pfl
 	@$(ENVIRONMENT) .venv-real-tables base real-tables
 	.venv-bench/bin/python -m tests.bench $(ARGS)
 
@@ -231,4 +232,4 @@ sign:  ## sign what was pushed, the SBOMs and the files' checksums (ARGS='--key 
 	$(RELEASE)
 
 clean:  ## remove the environments and caches
-	rm -rf .venv .venv-lowest .venv-flower .venv-torch .venv-bench .venv-docs .venv-fuzz .venv-real-tables .venv-projects .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info
+	rm -rf .venv .venv-lowest .venv-flower .venv-torch .venv-bench .venv-pfl .venv-docs .venv-fuzz .venv-real-tables .venv-projects .venv-s3-server .venv-mlflow-server .venv-model-clients .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache build dist *.egg-info

@@ -36,6 +36,7 @@ compile image-torch pyproject.toml requirements/build.in "${for_images[@]}" --ex
 compile image-transformers pyproject.toml requirements/build.in "${for_images[@]}" --extra torch --extra lora -c requirements/lora.txt "$@"
 compile xgboost requirements/xgboost.in requirements/build.in -c requirements/lora.txt "$@"
 compile nvflare requirements/nvflare.in requirements/build.in -c requirements/torch.txt -c requirements/bench.txt "$@"
+compile pfl requirements/pfl.in requirements/build.in -c <(grep -E "^(torch|numpy)==" requirements/torch.txt | tr -d "\\\\") "$@"
 compile real-tables requirements/real-tables.in requirements/build.in -c requirements/torch.txt -c requirements/xgboost.txt "$@"
 compile real-models requirements/real-models.in requirements/build.in -c requirements/lora.txt -c requirements/real-tables.txt "$@"
 compile fuzz requirements/fuzz.in requirements/build.in -c requirements/dev.txt "$@"

@@ -40,7 +40,7 @@ from tests.bench import (
     sweeps,
     tables,
 )
-from tests.bench.realistic import comparison, ranks
+from tests.bench.realistic import comparison, ranks, sampled
 
 PAGE = hanse.ROOT / "docs" / "reference" / "benchmarks.md"
 RESULTS = hanse.ROOT / "bench-results"
@@ -71,6 +71,8 @@ PARTS = (
     studies.PART,
     sweeps.PART,
     many_edges.PART,
+    sampled.PART,
+    sampled.TEXT_PART,
     growth.PART,
     rounds.GIGABYTE_PART,
 )

@@ -160,6 +160,20 @@ BY_PART = {
         `hanse simulate --pool` runs an app that only returns its model. The memory is the peak of all
         processes together (PSS), sampled once a second.
     """,
+    "sampled": """
+        In each round, 50 sites train a CNN of 6.5 MB with torch, on 5 batches of 10 synthetic images, and
+        FedAvg averages their models. Hanse runs the app with `hanse simulate --pool`, and Flower runs the
+        same app with a Ray worker for each core. The plain loop and pfl 0.6 train in one process and send
+        nothing, so the number of sites does not affect them.
+
+        Each system runs once, for four rounds. The table has the median of the last three rounds, with the
+        lowest and the highest time, and the time from the command to the end of the first round. The memory
+        is the peak of all processes together (PSS), sampled once a second.
+    """,
+    "sampled-text": """
+        The method is that of [the previous section](#a-few-of-many-edges-train), except that 20 of 300 sites
+        train an LSTM of 17.5 MB on synthetic texts.
+    """,
     "growth": """
         Each figure compares the median of the last tenth of the rounds with that of the second tenth. The
         short rounds are 3,000, with a model of 10 kB and two clients. The others are 40, with 300 clients

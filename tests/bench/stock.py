@@ -94,10 +94,14 @@ def simulation(
     cores_each: int = 2,
     run_config: Mapping[str, object] | None = None,
     parts: Sequence[Path] = (),
+    app: Path | None = None,
+    evaluating_nodes: int | None = None,
 ) -> list[dict[str, float]]:
     """Run an example's app in Flower's own simulation engine, whose default is two cores for a worker.
 
     parts: each node's data (default: the CSV files of the example's edges).
+    app: the app's directory (default: the example's `app`).
+    evaluating_nodes: how many must evaluate in each round (default: all).
 
     Raises: BenchError, also where the engine (flwr[simulation], Ray) is not installed.
     """
@@ -106,7 +110,7 @@ def simulation(
     home.mkdir()
     # Without this file Ray asks the metadata addresses of three clouds, even with its usage stats off.
     (home / "ray_bootstrap_config.yaml").write_text("{}\n", encoding="utf-8")
-    shutil.copytree(example / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
+    shutil.copytree(app or example / "app", directory / "app", ignore=shutil.ignore_patterns("__pycache__"))
     config = {
         "app": str(directory / "app"),
         "parts": list(map(str, parts or sorted(example.glob("edges/*/data/*.csv")))),
@@ -130,7 +134,8 @@ def simulation(
     if ended.returncode or not timings.exists():
         last = ended.stderr.strip().splitlines()[-1:] or ["it said nothing"]
         raise BenchError(f"Flower's simulation ended with {ended.returncode}: {last[0]}")
-    if [line["replies"] for line in _lines(timings)] != [nodes] * rounds:
+    expected_replies = nodes if evaluating_nodes is None else evaluating_nodes
+    if [line["replies"] for line in _lines(timings)] != [expected_replies] * rounds:
         raise BenchError("not all nodes of Flower's simulation have replied in each round")
     return _lines(timings)
 

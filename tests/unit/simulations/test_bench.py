@@ -8,7 +8,7 @@ import pytest
 from tests.bench import __main__ as bench
 from tests.bench import figures, memory, methods, parts, report, rounds, runner
 from tests.bench.figures import MB
-from tests.bench.realistic import comparison
+from tests.bench.realistic import comparison, sampled
 
 
 def verdicts(run: parts.Run) -> dict[str, str]:
@@ -62,6 +62,22 @@ def test_a_realistic_round_follows_the_slower_site() -> None:
 
     assert measured == comparison.Round(seconds=34, other_seconds=3, down_bytes=15 * MB, up_bytes=10 * MB)
     assert measured.own_seconds == pytest.approx(0.98)
+
+
+def test_sampled_rounds_are_compared_at_the_most_edges() -> None:
+    measured = {
+        (1000, sampled.LOOP): (10, 20, 0.5),
+        (1000, sampled.FLOWER): (16, 50, 2.0),
+        (1000, sampled.HANSE): (12, 60, 1.5),
+        (100, sampled.FLOWER): (11, 40, 1.0),
+        (100, sampled.HANSE): (10, 30, 1.2),
+    }
+    run = parts.Run()
+    sampled.judge(
+        run, {key: sampled.Result(figures.spread([each]), *rest) for key, (each, *rest) in measured.items()}
+    )
+    assert [target.value for target in run.targets] == pytest.approx([0.75, 1.2, 0.75, 1 / 3, 1.2])
+    assert list(verdicts(run).values()) == ["met", "not met", "met", "met", "not met"]
 
 
 def test_what_was_not_measured_is_not_called_met() -> None:
