@@ -5,9 +5,10 @@ tests/process/resuming/test_compaction.py and test_app_shapes.py restore them.
 
 import contextlib
 import shutil
+import sys
 import threading
 from pathlib import Path
-from types import SimpleNamespace
+from types import ModuleType, SimpleNamespace
 
 import numpy as np
 import pytest
@@ -23,6 +24,7 @@ from tests.fakes import journals, waiting
 MEGA = 1_000_000
 RUN_ID = "5da4ba43"
 DATED_FILE = "log-08-37.txt"
+APP_MODULE = "an_app_with_a_cache"
 
 
 class Training:
@@ -45,7 +47,7 @@ class Training:
             self.sizes,
             replay_guess.ReplayGuess(place / "app", self.history.known_texts, lambda _: False, 0),
             directory=place / "app",
-            is_of_app=lambda _: False,
+            is_of_app=lambda name: name == APP_MODULE,
             rule=rule,
             extend_rounds=extend_rounds,
         )
@@ -290,6 +292,53 @@ def test_another_draw_is_reported_after_a_snapshot_and_prevents_a_replay(tmp_pat
         training.begin()
         assert training.state == (([], [3]) if keeps and seed == 1 else ([3], []))
         assert ("earlier values of strategy.holdout" in training.message) == (not keeps and seed == 2)
+
+
+CACHING_APP = """
+import functools, json
+
+@functools.cache
+def read_settings(path):
+    return json.loads(path.read_text())
+
+def make_schedule(path):
+    rate = 1.0
+    def next_rate():
+        nonlocal rate
+        rate *= read_settings(path)["decay"]
+        return rate
+    return next_rate
+"""
+
+
+@pytest.mark.parametrize("reads_before_start", [True, False])
+def test_an_app_that_caches_a_file_before_its_start_resumes_from_a_snapshot(
+    tmp_path, volume, monkeypatch, reads_before_start: bool
+) -> None:
+    settings = tmp_path / "settings.json"
+    settings.write_text('{"decay": 0.5}')
+
+    def start(training: Training):
+        app = ModuleType(APP_MODULE)
+        monkeypatch.setitem(sys.modules, APP_MODULE, app)
+        exec(CACHING_APP, vars(app))  # noqa: S102
+        training.strategy.next_rate = app.make_schedule(settings)
+        if reads_before_start:
+            app.read_settings(settings)
+        return training.begin()
+
+    def play_four(training: Training) -> None:
+        start(training)
+        for _ in range(4):
+            training.strategy.next_rate()
+            training.play(1)
+        obstacle = "" if reads_before_start else f"the cache of {APP_MODULE}.read_settings has changed"
+        assert training.sizes.journal_state.obstacle == obstacle
+
+    with second_process(tmp_path, play_four, retention.Rule(rounds=3)) as training:
+        start(training)
+        assert training.state == (([3] if reads_before_start else []), [])
+        assert training.strategy.next_rate() == (0.5**4 if reads_before_start else 0.5)
 
 
 def test_a_lasting_doubt_after_a_discard_keeps_the_replies_again(training, volume) -> None:
