@@ -23,7 +23,7 @@ TURNS = CHUNKS_BYTES // wire_limits.CHUNK_BYTES
 """How many transfers can have the longest chunks."""
 
 TURN_SECONDS = 0.25
-"""How long a transfer can make another wait, because its client may be frozen."""
+"""After this time a transfer queues again, so that neither a large model nor a frozen client stops others."""
 
 
 def divide(transfers: int) -> int:
@@ -65,22 +65,17 @@ class Turns:
         self._turn_seconds = turn_seconds
         self._waiting: dict[Hashable, Callable[[], object]] = {}
         self._timers: dict[Hashable, asyncio.TimerHandle] = {}
-        """Of the transfers that make others wait."""
-        self._admitted: set[Hashable] = set()
+        """Of the transfers whose turn it is."""
 
     def may_send(self, transfer: Hashable, wake: Callable[[], object]) -> bool:
         """Return whether a transfer may continue. If not, `wake` is called when it may."""
-        if transfer not in self._admitted:
+        if transfer not in self._timers:
             self._waiting[transfer] = wake
             self._admit()
-        return transfer in self._admitted
+        return transfer in self._timers
 
     def release(self, transfer: Hashable) -> None:
         self._waiting.pop(transfer, None)
-        self._admitted.discard(transfer)
-        self._end_turn(transfer)
-
-    def _end_turn(self, transfer: Hashable) -> None:
         if (timer := self._timers.pop(transfer, None)) is not None:
             timer.cancel()
             self._admit()
@@ -89,8 +84,7 @@ class Turns:
         while self._waiting and len(self._timers) < TURNS:
             transfer = next(iter(self._waiting))
             loop = asyncio.get_running_loop()
-            self._timers[transfer] = loop.call_later(self._turn_seconds, self._end_turn, transfer)
-            self._admitted.add(transfer)
+            self._timers[transfer] = loop.call_later(self._turn_seconds, self.release, transfer)
             self._waiting.pop(transfer)()
 
 
@@ -108,6 +102,7 @@ class Direction:
         # A client with a bandwidth limit, or one whose chunks cannot grow, would gain nothing by waiting.
         may_gain = shortest_bytes < longest_bytes == wire_limits.CHUNK_BYTES
         if may_gain and self._turns is not None and not self._turns.may_send(transfer, wake):
+            self._shares.release(transfer)
             return None
         return self._shares.take(transfer, shortest_bytes, longest_bytes)
 

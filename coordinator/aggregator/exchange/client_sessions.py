@@ -263,6 +263,8 @@ class Session:
         """Tell the client how far its reply is, and how long its next chunks are. Until then it waits."""
         if self._arrivals is not None and self._arrivals.is_due:
             chunk_bytes = self._uploads.take(self, *self._chunk_range, self._wake.set)
+            if chunk_bytes is None and self._arrivals.has_long_chunks:
+                chunk_bytes = self._client.chunk_bytes  # it must give up its share before it waits
             if chunk_bytes is not None:
                 self._frame_queue.send(pb.AggregatorFrame(arrived=self._arrivals.report(chunk_bytes)))
 

@@ -59,6 +59,10 @@ class Arrivals:
     def is_due(self) -> bool:
         return bool(self.transfer_id) and self._unreported_bytes >= REPORTED_CHUNKS * self._chunk_bytes
 
+    @property
+    def has_long_chunks(self) -> bool:
+        return self._chunk_bytes > self._first_chunk_bytes
+
     def report(self, chunk_bytes: int) -> pb.TransferPosition:
         """Return how far the transfer has arrived, with the length of its next chunks."""
         self._unreported_bytes, self._chunk_bytes = 0, chunk_bytes
@@ -73,12 +77,14 @@ class _SentChunk:
     """Records a chunk that the receiver has not confirmed.
 
     sent_bytes, arrived_bytes: of its transfer, just after it was sent.
+    chunk_bytes: the length that the receiver allowed then.
     """
 
     end: int
     sent_at: float
     sent_bytes: int
     arrived_bytes: int
+    chunk_bytes: int
 
 
 class Pace:
@@ -91,7 +97,8 @@ class Pace:
         self._first_chunk_bytes = self.chunk_bytes = chunk_bytes
         self._round_trip_seconds = round_trip_seconds
         self._clock = clock
-        self._speeds = collections.deque([0.0], maxlen=_REMEMBERED_SPEEDS)
+        self._speeds = collections.deque([(0.0, chunk_bytes)], maxlen=_REMEMBERED_SPEEDS)
+        """Bytes per second, each with the length of the chunks that reached it."""
         self._transfer_id = ""
         self._under_way = collections.deque[_SentChunk]()
         self._sent_bytes = self._arrived_bytes = 0
@@ -101,7 +108,9 @@ class Pace:
     def has_room(self) -> bool:
         """Whether the next chunk may be sent."""
         least_bytes = FEWEST_CHUNKS_AHEAD * self.chunk_bytes
-        limit_bytes = max(least_bytes, GAIN * max(self._speeds) * self._round_trip_seconds)
+        # Shorter chunks mean that more clients share the receiver, so a speed from before no longer holds.
+        speed = max(speed * min(1, self.chunk_bytes / max(length, 1)) for speed, length in self._speeds)
+        limit_bytes = max(least_bytes, GAIN * speed * self._round_trip_seconds)
         return self._reports_are_late or self._sent_bytes - self._arrived_bytes < limit_bytes
 
     def begin(self, transfer_id: str) -> None:
@@ -116,7 +125,9 @@ class Pace:
 
     def sent(self, chunk: frames.Chunk) -> None:
         self._sent_bytes += len(chunk.data)
-        self._under_way.append(_SentChunk(chunk.end, self._clock(), self._sent_bytes, self._arrived_bytes))
+        self._under_way.append(
+            _SentChunk(chunk.end, self._clock(), self._sent_bytes, self._arrived_bytes, self.chunk_bytes)
+        )
 
     def arrived(self, position: pb.TransferPosition) -> None:
         """Take a report. One about an earlier transfer has no effect."""
@@ -132,7 +143,7 @@ class Pace:
         seconds = max(self._clock() - chunk.sent_at, 1e-6)
         self._arrived_bytes = chunk.sent_bytes
         self._round_trip_seconds = min(self._round_trip_seconds, seconds)
-        self._speeds.append((chunk.sent_bytes - chunk.arrived_bytes) / seconds)
+        self._speeds.append(((chunk.sent_bytes - chunk.arrived_bytes) / seconds, chunk.chunk_bytes))
 
 
 def agreed(welcome: pb.ClientWelcome, greeted_at: float, clock: Callable[[], float]) -> Pace | None:

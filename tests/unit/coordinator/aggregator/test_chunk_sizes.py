@@ -49,9 +49,16 @@ async def test_downloads_take_turns_in_their_order() -> None:
     assert [may_send(name) for name in "bde"] == [True, True, False]
 
 
-async def test_a_client_that_does_not_read_loses_its_turn_and_may_continue() -> None:
-    turns, has_turn = chunk_sizes.Turns(turn_seconds=0), asyncio.Event()
-    assert turns.may_send("frozen", list) and turns.may_send("slow", list)
-    assert not turns.may_send("next", has_turn.set)
-    await has_turn.wait()
-    assert turns.may_send("next", list) and turns.may_send("slow", list)
+async def test_a_transfer_that_outlasts_its_turn_lets_the_next_one_send() -> None:
+    turns, sent = chunk_sizes.Turns(turn_seconds=0), []
+
+    async def send_chunk(name: str) -> None:
+        has_turn = asyncio.Event()
+        turns.may_send(name, has_turn.set)
+        await has_turn.wait()
+        sent.append(name)
+
+    assert turns.may_send("frozen", list) and turns.may_send("long", list)
+    await send_chunk("next")
+    await send_chunk("long")
+    assert sent == ["next", "long"]

@@ -93,6 +93,15 @@ def test_every_upload_ends_while_its_chunks_grow_and_shrink(lengths: list[int], 
     assert line.upload(6 * MB) > 0 and line.upload(MB) > 0
 
 
+def test_a_speed_that_long_chunks_reached_does_not_carry_over_to_a_busy_aggregator() -> None:
+    line = Line(100 * MB, 0.02, granted_bytes=itertools.repeat(16 * CHUNK_BYTES))
+    line.upload(20 * MB)
+    assert line.most_ahead_bytes > 3 * MB
+    line.granted_bytes, line.bytes_per_second, line.most_ahead_bytes = itertools.repeat(CHUNK_BYTES), MB, 0
+    line.upload(5 * MB)
+    assert line.most_ahead_bytes <= 3 * 100 * MB * 0.02 / 16 + CHUNK_BYTES
+
+
 def test_a_report_about_an_earlier_reply_makes_no_room() -> None:
     pace = pacing.Pace(10, 0.0, itertools.count().__next__)
     pace.begin("second")
