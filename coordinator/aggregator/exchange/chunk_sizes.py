@@ -19,8 +19,11 @@ how memory grows with the number of clients. An idle connection needs 0.1 MB.
 SHORTEST_CHUNK_BYTES = 64 * 1024
 """Used from 32 transfers on. Chunks of 32 KiB would take a third longer than these and save 4 MB."""
 
-TURNS = CHUNKS_BYTES // wire_limits.CHUNK_BYTES
-"""How many transfers can have the longest chunks."""
+LONGEST_GROWN_BYTES = 512 * 1024
+"""Chunks that grow to 1 MiB save little more time, and leave gaps in the heap when many replies arrive."""
+
+TURNS = 2
+"""How many local transfers run at once in each direction. One would leave the aggregator idle at times."""
 
 TURN_SECONDS = 0.25
 """After this time a transfer queues again, so that neither a large model nor a frozen client stops others."""
@@ -100,7 +103,7 @@ class Direction:
     ) -> int | None:
         """Return the length of a transfer's next chunks; None if it must wait until `wake` is called."""
         # A client with a bandwidth limit, or one whose chunks cannot grow, would gain nothing by waiting.
-        may_gain = shortest_bytes < longest_bytes == wire_limits.CHUNK_BYTES
+        may_gain = shortest_bytes < longest_bytes == LONGEST_GROWN_BYTES
         if may_gain and self._turns is not None and not self._turns.may_send(transfer, wake):
             self._shares.release(transfer)
             return None

@@ -164,9 +164,9 @@ class Frames(progress_collector.Collector):
 
 
 @pytest.mark.parametrize("is_local", [False, True])
-@pytest.mark.parametrize("clusters", [2, 1000])
-def test_a_client_that_transfers_alone_gets_the_longest_chunks(
-    tmp_path: Path, clusters: int, is_local: bool
+@pytest.mark.parametrize(("clusters", "longest"), [(2, 2**20), (1000, 2**19)])
+def test_a_client_that_transfers_alone_gets_long_chunks(
+    tmp_path: Path, clusters: int, longest: int, is_local: bool
 ) -> None:
     """In both directions, however many clusters wait."""
     progress, shortest = Frames(), chunk_sizes.divide(clusters)
@@ -177,7 +177,7 @@ def test_a_client_that_transfers_alone_gets_the_longest_chunks(
         (reply,) = federation.grid.send_and_receive(messages(model(1, size=3_000_000), ("zurich",)))
     assert np.array_equal(reply.content["arrays"]["0"].numpy(), np.full(3_000_000, 2, np.float32))  # type: ignore[union-attr]
     for lengths in progress.lengths.values():
-        assert (lengths[0], max(lengths)) == (shortest, 2**20)
+        assert (lengths[0], max(lengths)) == (shortest, longest)
 
 
 def test_many_clients_have_no_more_in_memory_than_few() -> None:

@@ -48,7 +48,7 @@ def test_an_upload_continues_after_a_lost_link(federation, proxy):
         assert update.tobytes() == tuned(model).tobytes()
         model = update
     assert proxy.cuts == 2
-    assert proxy.carried["upward"] < 2 * (model.nbytes + 1.2 * MB), "a cut costs the chunk that it hits"
+    assert proxy.carried["upward"] < 2 * (model.nbytes + 0.7 * MB), "a cut costs the chunk that it hits"
 
 
 @pytest.mark.parametrize("release", [None, RELEASE], ids=["streaming", "filtering"])
