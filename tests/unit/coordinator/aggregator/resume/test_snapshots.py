@@ -321,7 +321,7 @@ def test_an_app_that_caches_a_file_before_its_start_resumes_from_a_snapshot(
     def start(training: Training):
         app = ModuleType(APP_MODULE)
         monkeypatch.setitem(sys.modules, APP_MODULE, app)
-        exec(CACHING_APP, vars(app))  # noqa: S102
+        exec(CACHING_APP, vars(app))
         training.strategy.next_rate = app.make_schedule(settings)
         if reads_before_start:
             app.read_settings(settings)
