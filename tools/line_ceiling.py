@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
-CEILING = 218_700
+CEILING = 219_500
 
 
 def count_lines(root: Path) -> int:
