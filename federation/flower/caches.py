@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import functools
 import gc
+import types
 from typing import Any, Final
 
 CACHING: Final = type(functools.lru_cache(len))
@@ -38,3 +39,9 @@ def list_entries(function: Any) -> list[tuple[object, object]] | None:
     if by_use.keys() != {id(key) for key, _ in entries}:
         return None
     return list(by_use.values()) if size.currsize == size.maxsize else [by_use[id(key)] for key, _ in entries]
+
+
+def reads_counts(code: types.CodeType) -> bool:
+    """Whether a function, or one inside it, may depend on how often a cache was used."""
+    inner = (constant for constant in code.co_consts if isinstance(constant, types.CodeType))
+    return "cache_info" in code.co_names or any(map(reads_counts, inner))

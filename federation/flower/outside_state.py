@@ -250,6 +250,8 @@ def _variables(code: object, is_saved: Callable[[object], bool]) -> Iterator[tup
         if getattr(code, watch.WATCHED, False):  # a wrapper of Hanse around the app's function
             yield f"{where} itself", watch.unwatched(code)
             return
+        if caches.reads_counts(code.__code__):
+            raise object_state.Unsafe(f"{where} reads a cache's counts, which a restart would reset")
         if not is_saved(code):
             for name, cell in object_state.cells_of(code).items():
                 yield f"{name} of {where}", cell.cell_contents

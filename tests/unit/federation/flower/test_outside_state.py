@@ -245,6 +245,13 @@ def test_a_cache_that_is_filled_before_the_start_allows_snapshots(app: ModuleTyp
     assert "data" in held_strings.find([], lambda name: name == MODULE).strings
 
 
+def test_an_app_that_reads_the_hits_of_a_cache_gets_no_snapshot(app: ModuleType) -> None:
+    app.loaded("data")
+    exec("def rate():\n    return lambda: 1 / loaded.cache_info().hits", vars(app))
+    with pytest.raises(object_state.Unsafe, match="rate reads a cache's counts"):
+        outside_from(app.evaluate)
+
+
 def outside_from(root: object) -> Callable[[], str]:
     """Start with a strategy or a function. Return the check that precedes each snapshot."""
     origins = object_state.Origins({"root": root}, lambda name: name == MODULE)
