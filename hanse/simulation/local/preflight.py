@@ -217,7 +217,7 @@ def check_dataset_and_quorum(scenario: Scenario) -> None:
         if len(selected) < total:
             supply = f"{len(selected)} of {total} edges offer {spec.dataset} and match the selector"
         raise SimulationError(
-            f"{scenario.title}: spec.clusters.minimum: {spec.clusters.minimum} clusters are needed "
+            f"{scenario.title}: spec.clusters.minimum: {spec.clusters.required} clusters are needed "
             f"and {supply}; lower the minimum or add edges"
         )
 

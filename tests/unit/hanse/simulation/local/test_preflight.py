@@ -151,6 +151,13 @@ def test_quorum(settings: list[str], want: str, plan: scenario.Scenario) -> None
         check(scenario.with_settings(plan, settings))
 
 
+def test_a_selector_without_edges_and_without_a_minimum_gets_a_number(plan: scenario.Scenario) -> None:
+    unmatched = scenario.with_settings(plan, ['spec.clusters={"selector": {"matchLabels": {"a": "b"}}}'])
+    assert unmatched.training.spec.clusters.minimum is None
+    with pytest.raises(SimulationError, match="1 clusters are needed and 0 of 2 edges"):
+        check(unmatched)
+
+
 def test_app_that_does_not_import(plan: scenario.Scenario) -> None:
     """Module, last line, and what to install."""
     (plan.directory / "app" / "tiny" / "client_app.py").write_text("import quantum_sauce\n")
