@@ -11,7 +11,8 @@ import safetensors.numpy
 from tests.process import federations, running
 
 PAGE = (Path(__file__).parents[3] / "docs/guide/several-gpus.md").read_text()
-EXAMPLE, EVALUATION = re.findall(r"```python\n(.*?)```", PAGE, re.DOTALL)
+SECTION = PAGE.partition("## Use multiple GPUs")[2].partition("## Free idle GPUs")[0]
+EXAMPLE, EVALUATION = re.findall(r"```python\n(.*?)```", SECTION, re.DOTALL)
 
 SERVER_APP = """
 import numpy as np
