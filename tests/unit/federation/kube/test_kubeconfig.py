@@ -27,6 +27,7 @@ from tests.fakes import certificates, wrong_servers
 from tests.unit.federation.api.text.yaml_nodes import NODES
 
 AUTHORITY = certificates.Authority()
+LIFETIME = dt.timedelta(days=1)  # from the collection of the tests, which may be hours before they run
 CA_DATA = base64.b64encode(AUTHORITY.bundle_pem).decode()
 KUBECONFIG = """
 apiVersion: v1
@@ -81,7 +82,9 @@ async def server(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Serv
     await runner.setup()
     site = aiohttp.web.TCPSite(runner, "127.0.0.1", 0)
     await site.start()
-    issued = AUTHORITY.server(identity.CoordinatorIdentity(certificates.TRUST_DOMAIN), ["localhost"])
+    issued = AUTHORITY.issue(
+        identity.CoordinatorIdentity(certificates.TRUST_DOMAIN), dns=["localhost"], lifetime=LIFETIME
+    )
     pem = tmp_path_factory.mktemp("server") / "tls.pem"
     pem.write_bytes(issued.chain_pem + issued.key_pem)
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cadata=AUTHORITY.bundle_pem.decode())
@@ -227,7 +230,9 @@ async def test_a_plugins_certificate_is_renewed(
     file, printed = tmp_path / "config", tmp_path / "credential.json"
 
     def rotate() -> None:
-        issued = AUTHORITY.client(identity.ClusterIdentity(certificates.TRUST_DOMAIN, "zurich"))
+        issued = AUTHORITY.issue(
+            identity.ClusterIdentity(certificates.TRUST_DOMAIN, "zurich"), lifetime=LIFETIME
+        )
         status = {
             "clientCertificateData": issued.chain_pem.decode(),
             "clientKeyData": issued.key_pem.decode(),
