@@ -11,7 +11,7 @@ import gc
 import types
 from typing import Any, Final
 
-CACHING: Final = type(functools.lru_cache(len))
+CACHING: Final[Any] = type(functools.lru_cache(len))
 """The class of such a function."""
 
 

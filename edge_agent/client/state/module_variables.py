@@ -7,12 +7,13 @@ attributes of a module's classes count as its variables. A change inside any oth
 from __future__ import annotations
 
 import collections
-import functools
 import itertools
 import sys
 import types
 from collections.abc import Callable, Iterable, Iterator, Mapping, Set
 from typing import Any, Final
+
+from federation.flower import caches
 
 Markers = dict[str, object]
 """A value for each variable's full name. It is equal for as long as the variable has not changed."""
@@ -22,7 +23,6 @@ libraries: Final[set[str]] = set()
 each client need not look at thousands of modules.
 """
 
-_CACHE: Final[Any] = type(functools.lru_cache(len))
 _SIZED: Final = (list, dict, set, bytearray, collections.deque)
 _SCALARS: Final = (bool, int, float, complex, type(None))
 
@@ -76,7 +76,7 @@ def marker(value: Any) -> object:
     kind = type(value)  # `isinstance` would ask a lazy proxy for its class
     if kind in _SCALARS:
         return value
-    if kind is _CACHE:
+    if kind is caches.CACHING:
         return id(value), value.cache_info().misses
     if not issubclass(kind, _SIZED):
         return id(value), 0

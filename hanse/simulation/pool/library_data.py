@@ -15,7 +15,6 @@ message of each type. After other turns, only the variables that have changed ar
 from __future__ import annotations
 
 import collections
-import functools
 import gc
 import logging
 import sys
@@ -27,7 +26,7 @@ import numpy as np
 
 from edge_agent.client.state import module_variables
 from federation import reused_models
-from federation.flower import generators
+from federation.flower import caches, generators
 from hanse.simulation.pool import process_state
 
 MANY_ITEMS: Final = 100
@@ -53,7 +52,6 @@ classes with them, so they are still searched for code and for arrays.
 """
 
 _PURE_CACHES: Final = sys.stdlib_module_names | _KEYED_BY_ARGUMENTS
-_CACHE: Final[Any] = type(functools.lru_cache(len))
 _ARRAY_PROTOCOLS: Final = ("__array__", "__arrow_c_stream__", "toarray")
 _OPAQUE: Final = (
     type,
@@ -133,7 +131,7 @@ def _reachable(root: object, visited: set[int]) -> Iterator[object]:
 def _parts(item: Any) -> list[object]:
     if type(item) is types.FunctionType:  # a decorator's cache is in the closure
         return [*(item.__closure__ or ()), *(item.__defaults__ or ()), *vars(item).values()]
-    if type(item) is _CACHE and _is_pure_cache(item):
+    if type(item) is caches.CACHING and _is_pure_cache(item):
         return []
     if issubclass(type(item), _OPAQUE) or _is_namespace(item):
         return []
