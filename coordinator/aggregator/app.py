@@ -22,6 +22,7 @@ from coordinator.aggregator import (
     hosts,
     past,
     progress_collector,
+    recorded_end,
     result_keeping,
     service,
 )
@@ -77,6 +78,8 @@ class Aggregator:
         # 1. Open the journal. It may be the training's only record, so an unusable one stays as it is.
         try:
             recovered = past.recover(config, spec, progress)
+        except errors.JournalEndedError as error:
+            return recorded_end.report_again(config, error.recorded_end)
         except (errors.JournalUnusableError, lock.LockHeldError, OSError) as error:
             log.error("journal not opened", error=str(error))
             exits.write_detail(config.termination_log, str(error))
@@ -199,7 +202,10 @@ class Aggregator:
         if final_report.may_drop_arrays(
             finished, is_delivered=is_delivered, is_replaying=recovered.history.is_replaying
         ):
-            recovered.journal.drop_arrays()
+            last_report = self._progress.report(with_history=True)
+            recovered.journal.drop_arrays(
+                recorded_end.encode(self._config.spec_digest, last_report, finished)
+            )
             first_model.remove_copy(self._config.journal_path)
         failpoints.reach("aggregator.arrays-dropped")
         recovered.journal.close()

@@ -49,6 +49,8 @@ class AggregatorConfig(pydantic.BaseModel):
     uid: str
     spec: dict[str, Any]
     """The training's spec, validated and with defaults, as in the manifest."""
+    spec_digest: str = ""
+    """The digest of what the spec trains."""
 
     hub_address: str
     """host:port of the coordinator's control listener."""

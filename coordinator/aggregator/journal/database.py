@@ -69,8 +69,9 @@ class Journal:
         facts: what the journal belongs to, such as the training's uid. A journal with other facts is not
             used.
 
-        Raises: JournalObsoleteError if it belongs to something else, or no training can resume from it;
+        Raises: JournalObsoleteError if it belongs to something else;
             JournalOfAnotherAppError if only the app differs, and there are entries to resume from;
+            JournalEndedError;
             JournalDamagedError; lock.LockHeldError if another process writes it; DiskFullError;
             JournalUnusableError if it has a newer format, or the disk cannot be read or written; OSError.
         """
@@ -84,10 +85,12 @@ class Journal:
         self._flush_now = threading.Event()
         self._closed = False
         with contextlib.ExitStack() as resources:
-            resources.callback(os.close, lock.hold(directory))
+            descriptor = lock.hold(directory)
+            resources.callback(os.close, descriptor)
             self.segments = segments.Segments(directory / schema.ARRAYS)
             try:
                 contents = recovery.checked_contents(directory, facts)
+                self._tenure = lock.Tenure(descriptor)
                 self._connection = resources.enter_context(_connect(directory))
                 _prepare(self._connection, facts)
                 self._spares = {
@@ -473,19 +476,21 @@ class Journal:
         revised = ((changes.get(number, entry), number) for entry, number in self.recovered)
         self.recovered = [(entry, number) for entry, number in revised if entry is not None]
 
-    def drop_arrays(self) -> None:
-        """The training has ended: delete the arrays of replies, and keep the entries."""
+    def drop_arrays(self, recorded_end: str = "") -> None:
+        """The training has ended: delete the arrays of replies, and keep the entries and this end."""
         self.partial_replies.end()
         self.stop_retrying()
         # write this first, because a journal that lacks files without a recorded reason is damaged
-        self._record_dropped()
+        self._record_dropped(recorded_end)
         self.segments.drop(self.segments.numbers())
         backups.delete(self._directory)
-        self._record_dropped()  # if there was no space for it before, there is now
+        self._record_dropped(recorded_end)  # if there was no space for it before, there is now
 
-    def _record_dropped(self) -> None:
+    def _record_dropped(self, recorded_end: str) -> None:
         with contextlib.suppress(errors.JournalUnusableError):
             self.ensure_fact(schema.DROPPED, lambda: "the training is over")
+            if recorded_end:
+                self.ensure_fact(schema.END, lambda: recorded_end)
 
     def close(self) -> None:
         """Write the remaining entries if possible, and close the file. No callback is called afterwards."""
@@ -575,9 +580,10 @@ class Journal:
     def _translate_errors(self) -> Iterator[None]:
         """Convert errors to DiskFullError, with nothing changed, or to JournalUnusableError.
 
-        After JournalUnusableError nothing can be written any more.
+        Nothing can be written after JournalUnusableError, or after another process has opened the journal.
         """
         try:
+            self._tenure.check()
             yield
         except sqlite3.Error as error:
             if self.disk_space.is_full(error):

@@ -25,3 +25,11 @@ class JournalOfAnotherAppError(JournalUnusableError):
 
 class JournalGoneError(JournalUnusableError):
     """The journal lacks the rounds from which a retry was to continue."""
+
+
+class JournalEndedError(JournalUnusableError):
+    """The training has ended, and its hub had confirmed that. recorded_end: see `schema.END`."""
+
+    def __init__(self, recorded_end: str) -> None:
+        super().__init__("the training was over, and its replies are gone")
+        self.recorded_end = recorded_end

@@ -3,8 +3,8 @@
 An aggregator on a node without network continues while the hub starts another one, and two writers would
 destroy the journal. The lock is a POSIX lock on a separate file. It ends with its process, and processes
 forked by an app do not have it. On NFS the server keeps it while the node answers (version 4: for the length
-of its lease, usually 90 seconds). A node that is cut off for longer loses the lock, and its later writes are
-not prevented. On file systems without locks between nodes, only processes of one node are excluded.
+of its lease, usually 90 seconds). A node that is cut off for longer loses the lock without notice, and some
+file systems have no locks between nodes. So a writer also checks its `Tenure` before each transaction.
 """
 
 from __future__ import annotations
@@ -42,6 +42,24 @@ def hold(directory: Path) -> int:
             ) from error
         raise
     return descriptor
+
+
+class Tenure:
+    """Tells a writer whether another one has opened the journal after it.
+
+    The lock file's size counts the writers, because a hole needs no space on a full disk.
+    """
+
+    def __init__(self, descriptor: int) -> None:
+        """Count the holder of this lock as the latest writer. Raises: OSError."""
+        self._descriptor = descriptor
+        self._number = os.fstat(descriptor).st_size + 1
+        os.ftruncate(descriptor, self._number)
+
+    def check(self) -> None:
+        """Raise OSError if there is a later writer."""
+        if os.fstat(self._descriptor).st_size != self._number:
+            raise OSError(errno.ESTALE, "another aggregator of this training has taken the journal over")
 
 
 def empty(directory: Path) -> None:

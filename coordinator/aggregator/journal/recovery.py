@@ -34,8 +34,8 @@ def checked_contents(directory: Path, facts: Mapping[str, str]) -> reader.Conten
         is_needed = difference == "app" and journal.lines and not is_over
         kind = errors.JournalOfAnotherAppError if is_needed else errors.JournalObsoleteError
         raise kind(f"{why}, and this aggregator's is {facts[difference]}")
-    if is_over and journal.missing_segments():
-        raise errors.JournalObsoleteError("the training was over, and its replies are gone")
+    if schema.END in journal.facts or (is_over and journal.missing_segments()):
+        raise errors.JournalEndedError(journal.facts.get(schema.END, ""))
     _refuse(directory, damage.in_arrays(journal))
     return journal
 

@@ -46,8 +46,9 @@ CLIENT = "client-"
 """The beginning of the name of a client's fact, before its node id. See `client_ledger`."""
 
 READING = "reading-"
-"""The beginning of the names of facts that no command shows, because an app may seed its noise with one.
-Journals of 0.9.0 also have the times and UUIDs that their ServerApp read, which are kept but not used.
+"""The beginning of the names of facts that no command shows, because an app may seed its noise with one,
+or because they are binary. Journals of 0.9.0 also have the times and UUIDs that their ServerApp read, which
+are kept but not used.
 """
 
 SEED = f"{READING}seed:"
@@ -107,6 +108,9 @@ DISCARDED_IDS = "discarded-ids"
 
 DROPPED = "dropped"
 """The fact with the reason why the arrays of replies were deleted."""
+
+END = f"{READING}end"
+"""The fact with the last report of a training whose arrays were deleted. See `recorded_end`."""
 
 CUT = "cut"
 """The fact with the damage that an older release had begun to repair."""

@@ -16,7 +16,7 @@ from typing import Any, Final, Protocol
 from coordinator.aggregator import config, final_report
 from coordinator.operator import config as hub_config
 from coordinator.operator.aggregators import aggregator_state, exports, journal_cleanup
-from coordinator.operator.planning import desired, prerequisites, retries, snapshot, status
+from coordinator.operator.planning import desired, prerequisites, retries, runs, snapshot, status
 from coordinator.operator.sessions import links
 from federation.api.text import untrusted_text
 from federation.apps import fetch_progress
@@ -562,6 +562,7 @@ def build_config(
         name=training.name,
         uid=training.uid,
         spec=training.spec.manifest(),
+        spec_digest=runs.digest(training.spec),
         hub_server_name=identities.CoordinatorIdentity(settings.trust_domain).server_name,
         trust_domain=settings.trust_domain,
         log_level=settings.log_level,

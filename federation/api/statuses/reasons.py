@@ -290,8 +290,8 @@ class TrainingReason(Documented):
     )
     JOURNAL_GONE = (
         "JournalGone",
-        "A retry has found no journal to resume from, and has trained nothing. Create another training, "
-        "with spec.model.from if you have a model.",
+        "A retry or a restored hub has found no journal to resume from, and has trained nothing. Create "
+        "another training, with spec.model.from if you have a model.",
     )
     ROUNDS_NOT_STORED = (
         "RoundsNotStored",

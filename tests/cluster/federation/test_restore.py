@@ -62,6 +62,15 @@ def test_a_restored_hub_goes_on_with_its_trainings(clusters: Clusters, tmp_path:
     status = clusters.ended("lost")
     assert status["phase"] == "Completed", condition(status, "Failed")
     assert (identities(clusters), edge_clusters(clusters), agents(clusters)) == before
+
+    # The same backup is restored after the training's end.
+    hub.lose()
+    hub.put_back()
+    again = clusters.ended("lost")
+    assert again["phase"] == "Completed", condition(again, "Failed")
+    assert (again["model"], again["metrics"]) == (status["model"], status["metrics"])
+    assert again["round"]["startedAt"] == status["round"]["startedAt"], "no round is repeated"
+
     begin(clusters, "undisturbed-too", {})
     want = clusters.ended("undisturbed-too")
     assert status["model"]["sha256"] == want["model"]["sha256"]

@@ -80,11 +80,12 @@ class Training:
         (self.directory / "app.fab").write_bytes(packed.data)
         self.settings |= {"app_bundle": self.directory / "app.fab", "app_digest": packed.digest}
 
-    def start(self, program: str = "coordinator.aggregator") -> None:
-        """Start a hub and an aggregator, in place of the earlier ones and their clients."""
+    def start(self, program: str = "coordinator.aggregator", records: list[str] | None = None) -> None:
+        """Start a hub with this history and an aggregator, in place of the earlier ones and their clients."""
         self._stack.close()
         self.termination_log.unlink(missing_ok=True)
         self.hub = self.on_loop(lambda: hub.AggregatorsHub(self.directory, self.authority))
+        self.hub.records = records
         hub_address = self.call(self.hub.start())
         self._stack.callback(lambda: self.call(self.hub.stop()))
         (self.directory / "config.json").write_text(self._build_config(hub_address).model_dump_json())

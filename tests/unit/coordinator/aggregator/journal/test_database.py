@@ -158,13 +158,13 @@ def test_what_only_memory_has_is_not_believed(tmp_path: Path, monkeypatch: pytes
     assert forgotten == ["segment-00000001", schema.INDEX]
 
 
-def test_a_training_that_is_over_may_begin_anew(tmp_path: Path) -> None:
+def test_a_training_that_is_over_does_not_begin_anew(tmp_path: Path) -> None:
     """The replies were deleted at the training's end, and the journal's error names this reason."""
     opened = database.Journal(tmp_path, FACTS)
     opened.append(with_array(opened, "m1", b"g" * 100_000))
     opened.drop_arrays()
     opened.close()
-    with pytest.raises(errors.JournalObsoleteError, match="was over"):
+    with pytest.raises(errors.JournalEndedError, match="was over"):
         database.Journal(tmp_path, FACTS)
 
 

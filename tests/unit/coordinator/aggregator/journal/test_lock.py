@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -81,3 +82,30 @@ def test_a_journal_that_could_not_be_opened_is_free_again(tmp_path: Path) -> Non
         "lock.hold(Path(sys.argv[1]))"
     )
     assert subprocess.run([sys.executable, "-c", take, str(tmp_path)], check=False).returncode == 0
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        lambda journal: (journal.append(pushed("b2", "model")), journal.commit()),
+        lambda journal: journal.replace_fact("rounds", "9"),
+        lambda journal: journal.cut(0),
+    ],
+    ids=["entry", "fact", "cut"],
+)
+def test_a_writer_that_has_lost_its_lock_writes_no_more(tmp_path: Path, write) -> None:
+    """A POSIX lock does not exclude its own process, just as an expired lease of NFS excludes nobody."""
+    failures = []
+    with contextlib.closing(database.Journal(tmp_path, FACTS)) as cut_off:
+        cut_off.set_failure_handler(failures.append)
+        cut_off.append(pushed("b1", "model"))
+        cut_off.commit()
+        with contextlib.closing(database.Journal(tmp_path, FACTS)) as successor:
+            with pytest.raises(errors.JournalUnusableError, match="has taken the journal over"):
+                write(cut_off)
+            successor.append(pushed("b3", "model"))
+            successor.commit()
+    assert len(failures) == 1
+    with contextlib.closing(database.Journal(tmp_path, FACTS)) as last:
+        assert [entry for entry, _ in last.recovered] == [pushed("b1", "model"), pushed("b3", "model")]
+        assert "rounds" not in last.facts
