@@ -119,9 +119,13 @@ def kind_page(kind: str) -> str:
     document = schema.generate(resources.KINDS[kind])
     parts = [f"# {kind}", document["description"]]
     parts.append("A field of the spec can be updated at any time, unless its description says otherwise.")
-    for part in ("spec", "status"):
-        parts += _objects(document["properties"][part], part)
-    return "\n\n".join(parts)
+    tables = "\n\n".join(
+        text for part in ("spec", "status") for text in _objects(document["properties"][part], part)
+    )
+    if exception := resources.KINDS[kind].CHANGEABLE_IN_WORDS:  # `kubectl explain` repeats it for each field
+        parts[-1] += f" Every field can be updated if {exception}."
+        tables = tables.replace(f", unless {exception}.", ".")
+    return "\n\n".join((*parts, tables))
 
 
 def _objects(node: Mapping[str, Any], path: str) -> Iterator[str]:
