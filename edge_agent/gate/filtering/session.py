@@ -430,6 +430,8 @@ class Filtering:
         if not self._is_private:
             state_watch.note_reply(self._spool, message.header)
             state_watch.check(self._spool)
+        if self._is_shared(request.message) and message.header.error.lacks_evaluation:
+            message.header.ClearField("error")  # the edge keeps the model without metrics
         unfiltered = reading.read_reply(request, message)
         filtered = chain.apply(self._filters, unfiltered)
         examples = None if self._is_private else request.examples

@@ -66,7 +66,8 @@ def evaluate(
     is_completed = ended.phase == TrainingPhase.COMPLETED
     lines = trainings.ending(session, ended)
     if is_completed:
-        lines = [f"{name} has been evaluated: {Record(ended).metrics_line}"]
+        metrics = Record(ended).metrics_line
+        lines = [f"{name} has been evaluated: {metrics}" if metrics else "the app has reported no metrics"]
         lines += evaluating.describe_sharing(ended) if share else []
         lines += [f"next    {session.command('report', started)}"]
     output.result(form, "\n".join(map(tables.plain, lines)), watch.summary(ended))

@@ -152,6 +152,8 @@ def test_the_three_start_pages_train_an_app_on_a_lab(shell: Shell) -> None:
     (offer,) = blocks(edge, "2. Offer your data")
     review, approve = blocks(edge, "3. Approve the training")
     select_hub, apply = blocks(train, "4. Train on the edges")
+    fetch, share = blocks(train, "5. Fetch the model")
+    audit, receive = blocks(edge, "4. See what has left, and fetch the model")
 
     shell.type("export PATH=$PWD/.venv/bin:$HOME/.cache/hanse/lab/bin:$PATH")
     shell.type(*blocks(train, "1. Prepare your app"))
@@ -179,11 +181,22 @@ def test_the_three_start_pages_train_an_app_on_a_lab(shell: Shell) -> None:
             labs.wait_for(lambda owner=owner: "lab/mine" in owner.type("hanse approve"), "the request")
             owner.type(f"rm -rf review\n{review}\n{approve} --yes")
         assert applying.wait() == 0
-    shell.type(*blocks(train, "5. Fetch the model"))
+    shell.type(fetch)
 
     model = load_file(shell.directory / "trained/model.safetensors")
     assert model["0"] == pytest.approx([tutorials.SLOPE_OF_START_PAGE])
-    assert "lab/mine" in owners[0].type(*blocks(edge, "4. See what has left"))
+    assert "lab/mine" in owners[0].type(audit)
+
+    # The page's app has no evaluation.
+    approve_sharing, fetch_shared = receive.splitlines()
+    with shell.typing(share) as sharing:
+        for owner in owners:
+            labs.wait_for(lambda owner=owner: "mine-evaluation" in owner.type("hanse approve"), "the request")
+            owner.type(f"{approve_sharing} --yes")
+        assert sharing.wait() == 0
+    for name, owner in zip(EDGES, owners, strict=True):
+        owner.type(f"{fetch_shared} --to {name}")
+        assert load_file(shell.directory / name / "model.safetensors")["0"] == model["0"]
 
 
 def approve_at_edges(reader: Shell, owners: Iterable[Shell], commands: str) -> None:

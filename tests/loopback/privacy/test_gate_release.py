@@ -649,6 +649,31 @@ async def test_the_gate_keeps_the_newest_shared_model_within_the_approved_size(
     assert message_files.read(stored).header.message_id == "m1"
 
 
+@pytest.mark.parametrize("lacks_evaluation", [True, False])
+async def test_an_app_without_an_evaluation_shares_its_model_and_a_failing_one_does_not(
+    tmp_path: pathlib.Path, lacks_evaluation: bool
+) -> None:
+    model = statements.SharedModel(training="heart", round=5, maximum_bytes=100_000)
+    sharing = statements.Sharing(project="lab/heart", model=model, run_config="{}")
+    error = pb.MessageError(code=2, reason=SECRETS[0], has_reason=True, lacks_evaluation=lacks_evaluation)
+    async with running(tmp_path, metrics="EachRound") as edge:
+        published = routes.RouteDirectory(tmp_path / "routes")
+        await edge.stop()
+        published.publish(published.read()[filtered_edge.NAME].model_copy(update={"sharing": sharing}))
+        await edge.start()
+        await edge.hub.send(message("m1", MODEL, "evaluate"))
+        await edge.client.receive()
+        await edge.client.send(
+            codec.OutgoingMessage(pb.MessageHeader(message_id="m1.reply", error=error), {})
+        )
+        released = await edge.hub.receive()
+
+    assert SECRETS[0] not in str(released.header)
+    assert released.header.HasField("error") != lacks_evaluation
+    cards = shared_models.list_cards(edge.state)
+    assert [card["metrics"][0]["values"] for card in cards.values()] == [{}] * lacks_evaluation
+
+
 async def test_the_route_of_an_evaluation_gives_the_app_no_other_message(tmp_path: pathlib.Path) -> None:
     async with running(tmp_path) as edge:
         published = routes.RouteDirectory(tmp_path / "routes")
