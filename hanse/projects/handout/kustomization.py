@@ -9,6 +9,7 @@ from typing import Any
 
 from federation.api import manifests
 from federation.api.text import yaml_text
+from federation.api.training import RetrainPolicy
 from federation.apps import lock as locks
 from federation.kube import client
 from hanse.apps.packages import resolver
@@ -19,7 +20,8 @@ DIRECTORY = "packed"
 _PACKED, _PATCH = f"{DIRECTORY}/app.yaml", f"{DIRECTORY}/patch.json"
 _HEADER = f"""\
 # For `kubectl apply --server-side -k`. It applies training.yaml with the app in {_PACKED},
-# which later edits to the app's directory do not change.
+# which later edits to the app's directory do not change. A changed handout starts the next run,
+# once the last one has ended.
 """
 
 
@@ -29,6 +31,8 @@ def write(target: Path, training: Mapping[str, Any], objects: Sequence[client.Ob
     objects: what `hanse apply` would send for that training, which is the last of them.
     """
     *config_maps, submitted = objects
+    # `hanse apply` replaces a training that has ended, whereas kubectl can only change it.
+    submitted = submitted | {"spec": {"retrainPolicy": RetrainPolicy.ON_CHANGE.value} | submitted["spec"]}
     (target / _PACKED).parent.mkdir()
     (target / _PACKED).write_text(yaml_text.dump(config_maps), "utf-8")
     operations = list(_list_operations(training, submitted, ""))

@@ -15,6 +15,7 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+import yaml
 from safetensors.numpy import load_file
 
 from hanse.apps.packages import locking
@@ -122,6 +123,18 @@ def test_the_readmes_path_gives_the_simulations_model_and_answers_and_no_marker_
     assert len(answers) == 1200
     assert answers == pytest.approx(predict(scientist, simulated), abs=1e-5)
     assert ask_server(scientist, "lab/study") == pytest.approx(ask_server(scientist, simulated), abs=1e-5)
+
+    # A changed setting reaches the edges through kubectl as well.
+    file = tmp_path / "study/training.yaml"
+    changed = yaml.safe_load(file.read_text())
+    changed["spec"]["app"].setdefault("runConfig", {})["num-server-rounds"] = 2
+    file.write_text(yaml.safe_dump(changed))
+    scientist.type("hanse simulate study")
+    scientist.type("hanse handout study")
+    clusters.kubectl(HUB, "apply", "--server-side", "-k", str(tmp_path / "study/handout"))
+    clusters.until("study", lambda status: status.get("run", {}).get("number") == 2, "lab")
+    status = clusters.ended("study", "lab")
+    assert (status["phase"], status["model"]["round"]) == ("Completed", 2), status
 
     # A cluster's directory has its etcd, its volumes and the logs of its pods.
     assert searching.found_in(bare.node("basel").cluster.directory, MARKERS)
