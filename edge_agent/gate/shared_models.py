@@ -79,10 +79,9 @@ def check_size(route: routes.Route, message: pathlib.Path) -> None:
 
 
 def list_cards(state_directory: pathlib.Path) -> dict[str, object]:
-    return {
-        file.parent.name.replace(".", "/", 1): json.loads(file.read_bytes())
-        for file in sorted((state_directory / _DIRECTORY).glob(f"[!.]*/{_CARD}"))
-    }
+    projects = [name.replace(".", "/", 1) for name in durable.list_names(state_directory / _DIRECTORY)]
+    cards = {project: durable.locate(_locate(state_directory, project)) / _CARD for project in projects}
+    return {project: json.loads(card.read_bytes()) for project, card in cards.items() if card.exists()}
 
 
 def _main(settings: pathlib.Path, command: str, project: str = "") -> None:
@@ -90,10 +89,10 @@ def _main(settings: pathlib.Path, command: str, project: str = "") -> None:
     if command == "list" or project not in list_cards(state_directory):
         json.dump({"cards": list_cards(state_directory)}, sys.stdout)
     elif command == "read":
-        with (_locate(state_directory, project) / _MESSAGE).open("rb") as message:
+        with (durable.locate(_locate(state_directory, project)) / _MESSAGE).open("rb") as message:
             shutil.copyfileobj(message, sys.stdout.buffer)
     else:
-        shutil.rmtree(_locate(state_directory, project))
+        durable.remove(_locate(state_directory, project))
         json.dump({"cards": list_cards(state_directory)}, sys.stdout)
 
 

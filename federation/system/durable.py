@@ -24,6 +24,7 @@ from federation.system import operating_system
 
 MOST_SEPARATE_SYNCS = 64
 """Each sync flushes the drive, which takes milliseconds. For more paths, the file system is synced once."""
+_EARLIER = ".old"
 
 
 def sync(path: pathlib.Path) -> None:
@@ -79,6 +80,9 @@ def replacing(path: pathlib.Path, *, disposable: bool = False) -> Iterator[pathl
 
     Readers never see an incomplete one. Only one writer may replace a path at a time.
 
+    A directory cannot replace another in one step, so the earlier one is first renamed. If it cannot be
+    computed again, read it with `locate` and delete it with `remove`.
+
     Args:
         disposable: Nothing is synced, so a power failure may damage the result.
 
@@ -91,14 +95,38 @@ def replacing(path: pathlib.Path, *, disposable: bool = False) -> Iterator[pathl
         is_directory = partial.is_dir()
         if not disposable:
             (sync_directory if is_directory else sync)(partial)
-        if is_directory:
-            _remove(path)  # a rename replaces only empty directories
+        if is_directory and os.path.lexists(path):
+            _remove(_name_earlier(path))
+            path.rename(_name_earlier(path))
         partial.replace(path)
     except BaseException:
         _remove(partial)
         raise
     if not disposable:
         _sync_name(path)
+    if is_directory:
+        _remove(_name_earlier(path))
+
+
+def locate(path: pathlib.Path) -> pathlib.Path:
+    """Return `path`, or the earlier directory if `replacing` was interrupted between its two renames."""
+    earlier = _name_earlier(path)
+    return earlier if earlier.exists() and not path.exists() else path
+
+
+def list_names(parent: pathlib.Path) -> list[str]:
+    """Return the names in a directory that `locate` finds, without those that begin with a dot."""
+    names = {path.name for path in parent.glob("[!.]*")}
+    names |= {path.name[1:].removesuffix(_EARLIER) for path in parent.glob(f".*{_EARLIER}")}
+    return sorted(names)
+
+
+def remove(path: pathlib.Path) -> None:
+    """Delete a directory that `replacing` has written, so that no earlier one returns. Raises: OSError."""
+    for directory in (_name_earlier(path), path):
+        if directory.exists():
+            shutil.rmtree(directory)
+            _sync_name(directory)
 
 
 def replace(path: pathlib.Path, content: bytes, mode: int = 0o666, *, disposable: bool = False) -> None:
@@ -111,6 +139,10 @@ def replace(path: pathlib.Path, content: bytes, mode: int = 0o666, *, disposable
 def is_blank(content: bytes) -> bool:
     """Whether a file's content is what a power failure leaves of one that was not synced."""
     return not content.strip(b"\0")
+
+
+def _name_earlier(path: pathlib.Path) -> pathlib.Path:
+    return path.with_name(f".{path.name}{_EARLIER}")
 
 
 def _sync_name(path: pathlib.Path) -> None:

@@ -648,6 +648,9 @@ async def test_the_gate_keeps_the_newest_shared_model_within_the_approved_size(
     (stored,) = edge.state.glob("shared-models/lab.heart/message")
     assert message_files.read(stored).header.message_id == "m1"
 
+    stored.parent.rename(stored.parent.with_name(".lab.heart.old"))  # a power cut during the next replacement
+    assert shared_models.list_cards(edge.state) == {"lab/heart": card}
+
 
 @pytest.mark.parametrize("lacks_evaluation", [True, False])
 async def test_an_app_without_an_evaluation_shares_its_model_and_a_failing_one_does_not(

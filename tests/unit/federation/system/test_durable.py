@@ -2,6 +2,8 @@
 
 import os
 import pathlib
+import shutil
+from collections.abc import Callable
 
 import pytest
 
@@ -20,3 +22,45 @@ def test_what_memory_has_of_a_file_is_forgotten(tmp_path: pathlib.Path) -> None:
     assert file.read_bytes() == b"abc"
     with pytest.raises(FileNotFoundError):
         durable.forget_cached(tmp_path / "none")
+
+
+def write_version(place: pathlib.Path, text: str) -> None:
+    with durable.replacing(place) as fresh:
+        fresh.mkdir()
+        for name in ("card", "model"):
+            (fresh / name).write_text(text)
+
+
+def read_version(place: pathlib.Path) -> list[str]:
+    return [path.read_text() for path in sorted(durable.locate(place).glob("*"))]
+
+
+def test_a_replaced_directory_is_whole_wherever_its_writer_dies(tmp_path: pathlib.Path) -> None:
+    """Copy the volume before each step that changes a name. The next writer starts from each copy."""
+    volume, images = tmp_path / "volume", []
+    volume.mkdir()
+    write_version(volume / "lab.heart", "first")
+
+    def copy_before(step: Callable[..., None]) -> Callable[..., None]:
+        def run(*arguments: object, **options: object) -> None:
+            images.append(shutil.copytree(volume, tmp_path / f"image-{len(images)}"))
+            step(*arguments, **options)
+
+        return run
+
+    with pytest.MonkeyPatch.context() as patch:
+        for name in ("rename", "replace", "unlink", "rmdir"):
+            patch.setattr(os, name, copy_before(getattr(os, name)))
+        write_version(volume / "lab.heart", "second")
+
+    assert list(volume.iterdir()) == [volume / "lab.heart"]
+    assert not all((image / "lab.heart").exists() for image in images), "one is between the renames"
+    for image in images:
+        assert durable.list_names(image) == ["lab.heart"]
+        assert read_version(image / "lab.heart") in (["first"] * 2, ["second"] * 2)
+        deleted = shutil.copytree(image, tmp_path / f"deleted-{image.name}")
+        durable.remove(deleted / "lab.heart")
+        assert durable.list_names(deleted) == []
+        write_version(image / "lab.heart", "third")
+        assert list(image.iterdir()) == [image / "lab.heart"]
+        assert read_version(image / "lab.heart") == ["third"] * 2
