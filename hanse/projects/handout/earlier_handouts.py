@@ -1,7 +1,10 @@
-"""Lets `hanse handout` run again: remembers its options, and finds the owners' files that change."""
+"""Lets `hanse handout` run again: remembers its options, keeps edits, and finds the changed owners' files."""
 
 from __future__ import annotations
 
+import hashlib
+import itertools
+import json
 import shutil
 from collections.abc import Mapping
 from pathlib import Path
@@ -16,6 +19,9 @@ from hanse.common.session.errors import Refused
 PREVIOUS = ".previous"
 
 _FILE = "options.json"
+_DIGESTS = ".digests.json"
+_EDITS = ".edits"
+_LISTED_FILES = 10
 
 
 class Options(pydantic.BaseModel, frozen=True):
@@ -48,8 +54,12 @@ def read_options(target: Path) -> Options:
         ) from None
 
 
-def begin(target: Path, options: Options, generated: tuple[str, ...]) -> None:
-    """Store the options, and move the last handout's files aside with any edits in them. Raises: OSError."""
+def begin(target: Path, options: Options, generated: tuple[str, ...]) -> list[str]:
+    """Store the options, and move the last handout's files aside. Return a note if some were edited.
+
+    Raises: OSError.
+    """
+    notes = _keep_edits(target, generated)
     if paths := [target / name for name in generated if (target / name).exists()]:
         shutil.rmtree(target / PREVIOUS, ignore_errors=True)
         (target / PREVIOUS).mkdir()
@@ -57,6 +67,45 @@ def begin(target: Path, options: Options, generated: tuple[str, ...]) -> None:
             path.rename(target / PREVIOUS / path.name)
     target.mkdir(exist_ok=True)
     (target / _FILE).write_text(options.model_dump_json(indent=2) + "\n", "utf-8")
+    return notes
+
+
+def finish(target: Path, generated: tuple[str, ...]) -> None:
+    """Record the files as they were written, so that the next handout finds edits. Raises: OSError."""
+    (target / _DIGESTS).write_text(json.dumps(_digest_files(target, generated), indent=2) + "\n", "utf-8")
+
+
+def _keep_edits(target: Path, generated: tuple[str, ...]) -> list[str]:
+    """Copy the changed and added files into a new directory, which Hanse never deletes."""
+    try:
+        written = json.loads((target / _DIGESTS).read_bytes())
+    except (FileNotFoundError, ValueError):  # any file may be an edited one
+        written = {}
+    edited = [
+        name for name, digest in _digest_files(target, generated).items() if written.get(name) != digest
+    ]
+    if not edited:
+        return []
+    places = (target / _EDITS / str(number) for number in itertools.count(1))
+    place = next(place for place in places if not place.exists())
+    for name in edited:
+        (place / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy2(target / name, place / name)
+    return [
+        f"the new handout does not have your edits to {sentences.listed(edited, _LISTED_FILES)}; they are "
+        f"kept in {place}, so repeat those that you still need"
+    ]
+
+
+def _digest_files(target: Path, generated: tuple[str, ...]) -> dict[str, str]:
+    digests = {}
+    for name in generated:
+        for path in sorted([target / name, *(target / name).rglob("*")]):
+            relative = path.relative_to(target)
+            if path.is_file() and "__pycache__" not in relative.parts:
+                with path.open("rb") as file:
+                    digests[relative.as_posix()] = hashlib.file_digest(file, "sha256").hexdigest()
+    return digests
 
 
 def read_specs(owners: Path) -> dict[str, list[Any]]:

@@ -181,7 +181,7 @@ def write(
     notes += dict.fromkeys(warning for proposal in by_cluster.values() for warning in proposal.warnings)
 
     # 3. The files.
-    earlier_handouts.begin(target, options, _GENERATED)
+    notes += earlier_handouts.begin(target, options, _GENERATED)
     (target / OWNERS).mkdir()
     _copy_app(plan.app_directory, packed.data, target / "app")
     if adds_columns:
@@ -194,6 +194,7 @@ def write(
     notes += _write_training(session, target, training, statement)
     for name, text in texts.items():
         (target / OWNERS / f"{name}.yaml").write_text(text, "utf-8")
+    earlier_handouts.finish(target, _GENERATED)
 
     for note in (
         *notes,

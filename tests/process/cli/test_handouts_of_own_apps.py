@@ -158,11 +158,15 @@ def test_a_handout_runs_again_and_says_who_needs_a_file(handed_out, project: Pat
 
     (project / "handout/training.yaml").write_text("edited")
     assert "pass --vary ''" in write("--vary", "lr=0..1", status=2)
-    assert "north, south, west their new file" in write("--no-fixed-limits")
+    printed = write("--no-fixed-limits")
+    assert "north, south, west their new file" in printed
+    assert "does not have your edits to training.yaml; they are kept in" in printed
     assert (project / "handout/.previous/training.yaml").read_text() == "edited"
     assert "nothing, because no owner needs a new file" in write("--vary", "lr=0..1")
     printed = write("north", "south", "west", "east")
 
+    assert "your edits" not in printed
+    assert [path.read_text() for path in project.glob("handout/.edits/*/*")] == ["edited"]
     assert "--cluster east" in printed and "--cluster north" not in printed
     spec = yaml.safe_load((project / "handout/training.yaml").read_text())["spec"]
     assert (spec["purpose"], spec["app"]["runConfig"], spec["clusters"]["minimum"]) == (
