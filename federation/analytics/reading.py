@@ -31,6 +31,8 @@ _SAMPLED_TEXTS: Final = 2000
 _SCANNED_TEXTS = 50 * _SAMPLED_TEXTS
 """The sample is spread over so many texts from the beginning of a column."""
 _UNIT_CHARACTERS = 30
+_UNLISTED_PERSON: Final = "unlisted ID"
+"""Stands for a guessed column whose name may not leave. No column's key has capital letters."""
 
 
 @dataclasses.dataclass
@@ -237,6 +239,8 @@ def read(path: str | Path, settings: table_settings.Settings, *, keeps_all_rows:
     _record_persons(table, originals, settings)
     is_used = np.ones(len(table), np.bool_) if keeps_all_rows else ~table[table.label].is_gap
     _record_files(table, [len(part) for part in parts], is_used, notes_with_names)
+    if keeps_all_rows and not is_used.any():  # the label may be a column whose name must not leave
+        raise NoLabel("the dataset has a header and no row; its owner must add rows")
     if not is_used.any():
         raise NoLabel(f"the dataset has no row with a value in the column {table.label}; set another label")
     if settings.time:
@@ -401,6 +405,8 @@ def _remove_kept_columns(table: Table, named_by_hub: str) -> None:
             f"set person to {table.limits.person}" if table.limits.person else "ask for spec.columns.person"
         )
         raise Withheld(f"this edge's owner does not let templates use {named_by_hub}; {step}")
+    if table.person and not table.limits.may_name(table.person):
+        table.person = _UNLISTED_PERSON
     for name in table.kept - {named_by_hub}:
         is_undecided = name not in table.limits.listed_columns and not table.split_person
         if is_undecided and person_columns.may_identify(table.spell(name), table[name]):

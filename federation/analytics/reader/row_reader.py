@@ -273,9 +273,18 @@ def _is_summary(path: Path, how: Layout, row: Sequence[str], end_line: int) -> b
     """Whether a row summarises those above `end_line`. Its first word may also be a category."""
     first = next(position for position, text in enumerate(row) if text)
     label, reader = _label(row[first]), NumberReader(path, how)
-    stated = {
-        place: value for place, text in enumerate(row) if (value := reader.read(text, place)) is not None
-    }
+    ambiguous_columns = set[int]()
+
+    def read(text: str, place: int) -> float | None:
+        """Never refuse a column here. Nobody may use it, and its owner may have hidden its name."""
+        if place not in ambiguous_columns:
+            try:
+                return reader.read(text, place)
+            except Unreadable:
+                ambiguous_columns.add(place)
+        return notation.number(text)
+
+    stated = {place: value for place, text in enumerate(row) if (value := read(text, place)) is not None}
     counts = dict.fromkeys([first, *stated], 0)
     sums, largest = dict.fromkeys(counts, 0.0), dict.fromkeys(counts, 0.0)
     texts, is_category = 0, False
@@ -283,7 +292,7 @@ def _is_summary(path: Path, how: Layout, row: Sequence[str], end_line: int) -> b
         is_category = is_category or _label(values[first]) == label
         texts += values[first].lower() not in notation.NOT_MEASURED
         for place in counts:
-            if (value := reader.read(values[place], place)) is not None:
+            if (value := read(values[place], place)) is not None:
                 counts[place] += 1
                 sums[place] += value
                 largest[place] = max(largest[place], abs(value))
@@ -291,6 +300,7 @@ def _is_summary(path: Path, how: Layout, row: Sequence[str], end_line: int) -> b
         return True
     if is_category:
         return False
+    stated = {place: value for place, value in stated.items() if place not in ambiguous_columns}
     if label in _SUMS and (not all(row) or any(abs(stated[place]) > 2 * largest[place] for place in stated)):
         return True
     return bool(stated) and all(
