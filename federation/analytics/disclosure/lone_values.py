@@ -1,60 +1,117 @@
-"""Finds the numbers that a sum of products would show, because only one person in a group has one. Pure.
+"""Finds the numbers that a sum of products would show, because they are one person's in a group. Pure.
 
 A linear model sends the sum of each input over each group of rows, and how many of these rows have a value.
-If only one patient with HIV has a troponin value, the hub reads that value and knows that it is one person's.
+If only one patient with HIV has a troponin value, the hub reads that value. It also does if all others with
+HIV have 0, or the lowest or highest value of the column, such as a limit of detection.
+
+A sum that differs from theirs by a small whole number passes, because it is like a small count in a cross
+table. So does a column with two values. Hiding those would change most tables that have a score.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import dataclasses
+import math
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
 
 import numpy as np
 
 from federation.analytics import reading
 from federation.analytics.disclosure.persons import Persons
-from federation.analytics.reader.cells import Flags
+from federation.analytics.reader.cells import Column, Flags, Floats
 from federation.analytics.training.schema import Schema
 
+_SMALL_DIFFERENCES: Final = (1, 2, 3, 4)
+_MOST_LEVELS: Final = 5
+"""The product with a column of more values does not show which number was multiplied."""
 
-def find(table: reading.Table, schema: Schema, *, shows_classes: bool) -> dict[str, Flags]:
-    """Return, by column, the rows whose number must count as missing.
 
-    No cell may be chosen by its label. If a class has only one value, the edge therefore hides the column.
+@dataclasses.dataclass(frozen=True)
+class LoneValues:
+    """Holds the rows of a column that stand alone in some group.
+
+    background: what the others in such a group have; NaN if they have no value.
+    """
+
+    rows: Flags
+    background: float
+
+    def hide(self, column: Column, numbers: Floats) -> Column:
+        """Return the column in which these rows have the background. numbers: what its cells mean."""
+        if math.isnan(self.background):
+            return column.with_value(self.rows, None)
+        # A cell such as `0 mg` or a date is copied, because a plain number would not be read alike.
+        return column[np.where(self.rows, np.argmax(numbers == self.background), np.arange(len(column)))]
+
+
+def find(table: reading.Table, schema: Schema, *, shows_classes: bool) -> dict[str, LoneValues]:
+    """Return, by column, the numbers that a table template must hide.
+
+    No cell may be chosen by its label. If a class has a lone value, the edge therefore hides the column.
 
     shows_classes: the hub reads this edge's sums of each class.
     """
-    has_value = {name: ~np.isnan(schema.numbers_in(table, name)) for name in (*schema.numbers, *schema.dates)}
-    # The other rules give each group enough persons, so a column without missing values is safe.
-    incomplete = {name: rows for name, rows in has_value.items() if rows.any() and not rows.all()}
-    if not incomplete or not table.limits.is_active:
+    if not table.limits.is_active:
         return {}
-    lone = dict(_find_in_groups(np.array(list(_list_groups(table, schema))), incomplete, table.persons))
+    numbers = {name: schema.numbers_in(table, name) for name in (*schema.numbers, *schema.dates)}
+    categories = [table[name].indices_in(texts) for name, texts in schema.texts.items()]
+    lone = find_in_groups(numbers, list_groups(categories, numbers.values()), table.persons)
     if shows_classes:
-        classes = schema.targets(table) == np.arange(len(schema.classes))[:, None]
-        lone |= {name: incomplete[name] for name, _ in _find_in_groups(classes, incomplete, table.persons)}
+        for name in find_in_groups(numbers, list_groups([schema.targets(table)], ()), table.persons):
+            lone[name] = LoneValues(~np.isnan(numbers[name]), math.nan)
     return lone
 
 
-def _list_groups(table: reading.Table, schema: Schema) -> Iterator[Flags]:
-    """Yield each set of rows whose sums the hub gets from the products with one input."""
-    for name, categories in schema.texts.items():
-        places = table[name].indices_in(categories)
+def list_groups(categories: Iterable[np.ndarray], numbers: Iterable[Floats]) -> Iterator[Flags]:
+    """Yield each set of rows whose sums the hub gets from the products with one of these columns."""
+    for places in categories:
         yield from (places == place for place in np.unique(places))
-    for name in (*schema.numbers, *schema.dates):
-        values = schema.numbers_in(table, name)
-        is_missing = np.isnan(values)
-        yield from (is_missing, ~is_missing)
-        if len(levels := np.unique(values[~is_missing])) == 2:
-            yield from (values == level for level in levels)
+    for values in numbers:
+        if (is_missing := np.isnan(values)).any():
+            yield from (is_missing, ~is_missing)
+        if 2 <= len(levels := np.unique(values[~is_missing])) <= _MOST_LEVELS:
+            yield from (values > levels[0], values < levels[-1])
 
 
-def _find_in_groups(
-    groups: Flags, has_value: dict[str, Flags], persons: Persons
-) -> Iterator[tuple[str, Flags]]:
-    """Yield each column with its rows that are the only person's in some group. groups: groups x rows."""
-    counts = np.array(list(has_value.values()), np.float32) @ groups.T.astype(np.float32)
+def find_in_groups(
+    numbers: Mapping[str, Floats], groups: Iterable[Flags], persons: Persons
+) -> dict[str, LoneValues]:
+    """Return the lone values of each column that has any, against one of its backgrounds."""
+    suspects = [
+        (name, background, rows)
+        for name, values in numbers.items()
+        for background, rows in _list_backgrounds(values, persons)
+    ]
+    if not suspects or not len(members := np.array(list(groups))):
+        return {}
+    counts = np.array([rows for *_, rows in suspects], np.float32) @ members.T.astype(np.float32)
     may_be_one_person = (counts > 0) & (counts <= np.bincount(persons.keys).max())
-    for (name, rows), candidates in zip(has_value.items(), may_be_one_person, strict=True):
-        cells = (rows & group for group in groups[candidates])
-        if lone := [cell for cell in cells if np.ptp(persons.keys[cell]) == 0]:
-            yield name, np.logical_or.reduce(lone)
+    lone: dict[str, LoneValues] = {}
+    for (name, background, rows), candidates in zip(suspects, may_be_one_person, strict=True):
+        cells = [
+            cell
+            for cell in members[candidates] & rows
+            if np.ptp(persons.keys[cell]) == 0
+            and not np.isin(np.abs(numbers[name][cell] - background), _SMALL_DIFFERENCES).all()
+        ]
+        if cells:
+            lone.setdefault(name, LoneValues(np.logical_or.reduce(cells), background))
+    return lone
+
+
+def _list_backgrounds(values: Floats, persons: Persons) -> Iterator[tuple[float, Flags]]:
+    """Yield each value that the hub can expect a whole group to have, with the rows that differ from it."""
+    has_value = ~np.isnan(values)
+    filled = values[has_value]
+    if not len(filled):
+        return
+    if not has_value.all():
+        yield math.nan, has_value
+    lowest, highest = float(filled.min()), float(filled.max())
+    if ((filled == lowest) | (filled == highest)).all():  # a category in effect
+        return
+    for background in dict.fromkeys((0.0, lowest, highest)):
+        is_background = values == background
+        if is_background.any() and (background == 0 or persons[is_background].are_enough):
+            yield background, has_value & ~is_background

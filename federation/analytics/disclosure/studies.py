@@ -12,14 +12,13 @@ from __future__ import annotations
 
 import dataclasses
 import enum
-import math
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import numpy as np
 
 from federation.analytics import reading
-from federation.analytics.disclosure import blending
+from federation.analytics.disclosure import blending, lone_values
 from federation.analytics.disclosure.persons import Persons, find_varying
 from federation.analytics.formula_language import expressions
 from federation.analytics.reader import cells
@@ -139,6 +138,11 @@ class Term:
     def has_numbers(self) -> bool:
         return len(self.codes) < len(self.columns)
 
+    @property
+    def combinations(self) -> Indices:
+        """For each row, a number for the combination of its levels."""
+        return np.ravel_multi_index(tuple(self.codes), [int(codes.max()) + 1 for codes in self.codes])
+
     def with_implied_levels(self) -> Term:
         """Return a column of 0 and 1 as the category that it is, and any other term unchanged."""
         is_one_number = len(self.columns) == self.values.shape[1] == 1 and not self.codes
@@ -228,7 +232,10 @@ class Check:
         # A model has the sums of each term's product with each other. Those with `site` are this site's.
         has_site_term = any(self.is_constant(name) for term in terms for name in term.columns)
         is_hidden = self.is_pooled and not has_site_term
-        refusal = self._judge_terms(checked_under_masks if is_hidden else all_terms)
+        if is_hidden:
+            refusal = self._judge_terms(checked_under_masks)
+        else:
+            refusal = self._judge_terms(all_terms) or self._judge_products(outcome, terms)
         if refusal is None:
             return
         if (self.is_pooled or self._could_pool) and self._judge_terms(checked_under_masks) is None:
@@ -284,9 +291,7 @@ class Check:
                 continue
             if len(term.columns) == 1 and self.table.names_persons(term.columns[0]):
                 return Refusal(Reason.IDENTIFIER, term.label)
-            level_counts = [int(codes.max()) + 1 for codes in term.codes]
-            combinations = np.ravel_multi_index(tuple(term.codes), level_counts)
-            if self.table.persons.find_small(combinations, math.prod(level_counts)).any():
+            if self.table.persons.find_rare(term.combinations).any():
                 merging = Remedy.NONE if term.has_numbers else self.find_merging(term.columns)
                 return Refusal(Reason.FEW, term.label, merging)
         return None
@@ -311,6 +316,15 @@ class Check:
             culprit = terms[count - 1]
         return None if culprit is None else Refusal(Reason.APART, culprit.label)
 
+    def _judge_products(self, outcome: Term, terms: Sequence[Term]) -> Refusal | None:
+        """Name the first term with which a sum over a group is one person's value; see `lone_values`."""
+        culprit = None
+        for count in range(len(terms), 0, -1):
+            if not _has_lone_value([outcome, *terms[:count]], self.table.persons):
+                break
+            culprit = terms[count - 1]
+        return None if culprit is None else Refusal(Reason.APART, culprit.label)
+
     def _find_remedies_for_dominance(self, term: Term) -> Remedy:
         """Try the logarithm of a column, and its rows without the dominant ones."""
         if len(term.columns) > 1 or term.columns[0] in self._origins:
@@ -322,6 +336,15 @@ class Check:
         if np.ptp(numbers[is_usual]) and not persons[is_usual].find_dominant(numbers[is_usual]).any():
             remedies |= Remedy.MISSING_CODES
         return remedies
+
+
+def _has_lone_value(terms: Sequence[Term], persons: Persons) -> bool:
+    columns = [column for term in terms if term.has_numbers for column in term.values.T]
+    categories = [codes for term in terms for codes in term.codes]
+    categories += [term.combinations for term in terms if len(term.codes) > 1]
+    numbers = {str(place): column for place, column in enumerate(columns)}
+    groups = lone_values.list_groups(categories, columns)
+    return persons.minimum > 1 and bool(lone_values.find_in_groups(numbers, groups, persons))
 
 
 class RowSets:

@@ -4,7 +4,7 @@ An edge does not refuse a training for a rare input. It replaces the cell or lea
 
     a category of too few persons                     counts as a missing value
     missing values of too few, or an extreme number   get the column's usual value at this edge
-    the only person's number in a group               counts as a missing value, if sums of products leave
+    the only person's number in a group               becomes that of the others, if sums of products leave
     too few persons whom the inputs set apart         the rows are left out, if sums of products leave
 
 No row is ever chosen by its label. An edge that dropped its few deaths would train on survivors, and the
@@ -35,7 +35,7 @@ from federation.analytics.disclosure.blending import GAP, StaysOut
 from federation.analytics.disclosure.blending import Cause as Cause  # the templates use it from here
 from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.disclosure.persons import Persons, find_varying
-from federation.analytics.reader.cells import Flags, Floats, Indices
+from federation.analytics.reader.cells import Column, Flags, Floats, Indices
 from federation.analytics.settings import Settings
 from federation.analytics.training import findings, model_check, model_metrics, newton, splits
 from federation.analytics.training.schema import Schema
@@ -258,10 +258,17 @@ class _Divider:
     def _blend_training(self, table: reading.Table, changed: set[str]) -> reading.Table:
         """Return these rows without rare cells and lone values. Hiding one value can expose another."""
         table = _blend(table, self.schema, changed)
+        was_hidden = dict.fromkeys(self.schema.inputs, np.zeros(len(table), np.bool_))
         while self.sends_products and (
             lone := lone_values.find(table, self.schema, shows_classes=self._shows_classes(table))
         ):
-            hidden = {name: table[name].with_value(rows, None) for name, rows in lone.items()}
+            hidden = {}
+            for name, values in lone.items():
+                if (values.rows & was_hidden[name]).any():  # no value of these rows satisfies all rules
+                    hidden[name] = Column.of_gaps(len(table))
+                else:
+                    hidden[name] = values.hide(table[name], self.schema.numbers_in(table, name))
+                was_hidden[name] = was_hidden[name] | values.rows
             changed.update(hidden)
             table = _blend(
                 dataclasses.replace(table, columns={**table.columns, **hidden}), self.schema, changed

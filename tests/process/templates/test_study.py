@@ -262,6 +262,27 @@ def test_masks_lift_nothing_for_a_sum_that_may_be_one_sites(study, config: dict)
 
 
 @pytest.mark.promise("Masks hide nothing in a cell to which only one site adds")
+def test_each_step_after_the_only_dose_in_an_arm_works(study) -> None:
+    """At Bern, only the first patient of the placebo arm has a dose."""
+    sites = changed(
+        arm=lambda t, n: np.where(n == 0, "placebo", t["arm"]),
+        x=lambda t, n: np.where((n % 3 == 0) & (n > 0) & (t["arm"] == "placebo"), 0, 40.25 + n % 50),
+    )
+    config = {"formula": "age ~ arm + x", "family": "gaussian"}
+
+    refused = study(sites, **config)
+
+    assert refused["error"].startswith("site bern refused: x singles out a few persons")
+    assert re.search("--masks.*leave the term out.*minimumPersons.*leave-out", refused["error"])
+    assert not np.any(refused["sent"].get("moments", 0))
+    masked, unlimited = (
+        study(sites, node, **config) for node in ({"hanse.masked": True}, {"minimum-persons": 1})
+    )
+    assert masked["coefficients.csv"] == unlimited["coefficients.csv"]
+    assert "error" not in study(sites, **config | {"formula": "age ~ arm"})
+    assert "error" not in study(sites, **config | {"leave-out": "bern"})
+
+
 def test_the_term_site_would_show_a_sites_three_events_under_masks(study) -> None:
     config = {"formula": "died ~ age + site", "family": "binomial"}
     step = "leave out each term that has one value at that site"

@@ -1,4 +1,4 @@
-"""No sum of products that the linear template sends is the number of a group's only person with one."""
+"""No sum of products that the linear template or a study sends is the number of one person in a group."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import numpy as np
 import pytest
 
 from federation.analytics import reading
-from federation.analytics.disclosure import training
+from federation.analytics.disclosure import studies, training
 from federation.analytics.settings import Settings
 from federation.analytics.training.schema import Schema
 
@@ -107,3 +107,120 @@ def test_no_product_with_a_flag_has_one_value_in_a_sparse_table(tmp_path: Path, 
     flags = [*examples.features[:, 2:].T.astype(bool), examples.targets == 1]
     for values, flag in itertools.product(examples.features[:, :2].T, flags):
         assert 1 not in (np.count_nonzero(values[flag]), np.count_nonzero(values[~flag]))
+
+
+def list_measured_patients(group: str, background: float, secret: float = SECRET) -> list[tuple]:
+    """Return the patients, with a background instead of a missing troponin, and a secret for the first."""
+    rows = [(*row[:2], background if row[2] == "" else row[2], *row[3:]) for row in list_patients(group)]
+    return [(*rows[0][:2], secret, *rows[0][3:]), *rows[1:]]
+
+
+@pytest.mark.parametrize("background", [0, 0.5, 150])
+@pytest.mark.parametrize("group", ["category", "two numbers", "missing"])
+def test_the_only_exception_in_a_group_gets_the_value_of_the_others(
+    tmp_path: Path, group: str, background: float
+) -> None:
+    rows = list_measured_patients(group, background)
+
+    division = divide(tmp_path, rows)
+
+    expected = [background, *(row[2] for row in rows[1:])]
+    assert sorted(division.training.features[:, 0]) == sorted(expected)
+    assert division.withheld[1:] == [1, 0, 0]
+
+
+def test_the_only_exception_in_a_class_hides_the_column(tmp_path: Path) -> None:
+    division = divide(tmp_path, list_measured_patients("class", 0))
+    assert (len(division.training.targets), count_values(division)) == (80, 0)
+
+
+@pytest.mark.parametrize(("secret", "stays"), [(1, True), (4, True), (5, False), (3.5, False)])
+def test_a_sum_like_a_small_count_stays(tmp_path: Path, secret: float, stays: bool) -> None:
+    division = divide(tmp_path, list_measured_patients("category", 0, secret))
+    assert (secret in division.training.features[:, 0]) == stays
+
+
+def test_a_value_that_would_stand_out_again_hides_the_column(tmp_path: Path) -> None:
+    """Two patients with HIV have 0. A third 0 would be a rare value that `values` has written."""
+    lines = ["hiv,troponin,other,y"]
+    for number in range(80):
+        troponin = [999, 0, 0, *[""] * 17][number] if number < 20 else number % 9 * 10 + 17.25
+        lines.append(f"{'yes' if number < 20 else 'no'},{troponin},{number * 7 % 61},{number % 2}")
+    config = {"validation-fraction": 0.99, "values": f"troponin: 999={SECRET}"}
+    table, settings = read(tmp_path, lines, **config)
+    numbers, texts = dict.fromkeys(NUMBERS, (0, 1)), {"hiv": ["yes", "no"]}
+    schema = Schema(label="y", classes=["0", "1"], numbers=numbers, texts=texts)
+
+    division = training.divide(table, schema, settings, 0, to_features, sends_products=True)
+
+    assert (len(division.training.targets), count_values(division)) == (80, 0)
+
+
+def draw_sparse_patients(seed: int) -> list[tuple]:
+    """Return 60 patients with two visits, of whom a quarter have a troponin above 0, and with a score."""
+    draw, rows = np.random.default_rng(seed), []
+    for number in range(60):
+        hiv, score = "yes" if draw.random() < 0.2 else "no", draw.choice(3, p=[0.7, 0.15, 0.15])
+        troponins = draw.integers(40, 120, 2) * (draw.random() < 0.25)
+        rows += [(f"P{number}", hiv, troponin, score, int(number < 12)) for troponin in troponins]
+    return rows
+
+
+def has_product_of_one_person(persons, troponins, factors) -> bool:
+    """Whether a sum of troponin times a factor, counted from either end, has only one person's terms."""
+    for factor in factors:
+        for origin in (min(factor), max(factor)):
+            rows = zip(persons, troponins, factor, strict=True)
+            if len({person for person, troponin, value in rows if troponin * (value - origin)}) == 1:
+                return True
+    return False
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_the_template_changes_a_table_with_zeros_only_if_a_sum_is_one_persons(
+    tmp_path: Path, seed: int
+) -> None:
+    rows = draw_sparse_patients(seed)
+    persons, hiv, troponins, scores, labels = zip(*rows, strict=True)
+    was_exposed = has_product_of_one_person(persons, troponins, [np.equal(hiv, "yes") * 1, scores, labels])
+
+    division = divide(tmp_path, rows)
+
+    examples = division.training
+    factors = [*examples.features[:, 1:].T, examples.targets]
+    assert not has_product_of_one_person(examples.persons.keys, examples.features[:, 0], factors)
+    assert division.withheld[1] == was_exposed
+
+
+def judge_study(directory: Path, rows: list[tuple], node_config: dict) -> studies.Refusal | None:
+    """Check `y ~ hiv + other + troponin`."""
+    lines = ["patient_id,hiv,troponin,other,y", *(",".join(map(str, row)) for row in rows)]
+    table, _ = read(directory, lines, node_config)
+    outcome, *numbers = (
+        studies.Term(name, [name], table[name].numbers[:, None]) for name in ("y", "other", "troponin")
+    )
+    codes = table["hiv"].indices_in(["no", "yes"])
+    hiv = studies.Term("hiv", ["hiv"], codes[:, None] * 1.0, [codes])
+    try:
+        studies.Check(table, np.arange(len(table)), {}).check_model(outcome, [hiv, *numbers], [])
+    except studies.Refusal as refusal:
+        return refusal
+    return None
+
+
+def test_a_site_refuses_exactly_the_models_in_which_a_sum_is_one_persons(tmp_path: Path) -> None:
+    verdicts = set()
+    for seed in range(20):
+        rows = draw_sparse_patients(seed)
+        persons, hiv, troponins, scores, labels = zip(*rows, strict=True)
+        is_exposed = has_product_of_one_person(persons, troponins, [np.equal(hiv, "yes") * 1, scores, labels])
+
+        refusal = judge_study(tmp_path, rows, {})
+
+        verdicts.add(is_exposed)
+        assert (refusal and (refusal.subject, refusal.remedies)) == (
+            ("troponin", studies.Remedy.MASKS) if is_exposed else None
+        ), seed
+        assert judge_study(tmp_path, rows, {"hanse.masked": True}) is None
+        assert judge_study(tmp_path, rows, {"minimum-persons": 1}) is None
+    assert verdicts == {True, False}
