@@ -34,10 +34,6 @@ def resolve(snap: snapshot.Snapshot) -> Clients:
     return Clients(matched, {name: _keep_ranks(snap, name, settings) for name, settings in matched.items()})
 
 
-def count_ranks(snap: snapshot.Snapshot, cluster: snapshot.Cluster) -> int:
-    return _keep_ranks(snap, cluster.name, snap.training.client_resolver.match(cluster.labels)).processes
-
-
 def _keep_ranks(
     snap: snapshot.Snapshot, name: str, matched: client_settings.Settings
 ) -> client_settings.Settings:
