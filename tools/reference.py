@@ -118,7 +118,7 @@ def kind_page(kind: str) -> str:
     """Return the page of one custom resource, with a table for each of its objects."""
     document = schema.generate(resources.KINDS[kind])
     parts = [f"# {kind}", document["description"]]
-    parts.append("A field of the spec can be updated at any time, unless its description says otherwise.")
+    parts.append("A field of the spec can be updated at any time, unless this page says otherwise.")
     tables = "\n\n".join(
         text for part in ("spec", "status") for text in _objects(document["properties"][part], part)
     )
@@ -131,7 +131,7 @@ def kind_page(kind: str) -> str:
 def _objects(node: Mapping[str, Any], path: str) -> Iterator[str]:
     """Yield the heading and the table of an object, and then those of the objects within it."""
     is_spec = path.startswith("spec")
-    rows, nested = [], []
+    rows, limits, nested = [], [], []
     for name, child in node["properties"].items():
         inner, inner_path = _find_element(child, f"{path}.{name}")
         type_name = _name_type(child)
@@ -141,15 +141,15 @@ def _objects(node: Mapping[str, Any], path: str) -> Iterator[str]:
         is_required = name in node.get("required", ())
         default = [_format_default(child, is_required=is_required)] if is_spec else []
         # The site breaks code in mid-word when a column is narrow, so the name is bold instead.
-        rows.append(
-            (
-                f"**{name}**",
-                type_name,
-                *default,
-                _describe_field(name, child, is_spec=is_spec, is_required=is_required),
-            )
-        )
+        text, limit = _describe_field(name, child, is_spec=is_spec, is_required=is_required)
+        rows.append([f"**{name}**", type_name, *default, text])
+        limits.append(limit)
     yield f"{'###' if '.' in path else '##'} {path}"
+    if len(limits) > 1 and len(set(limits)) == 1 and limits[0]:
+        yield f"*{limits[0]}*"
+    else:
+        for row, limit in zip(rows, limits, strict=True):
+            row[-1] += f" *{limit}*" if limit else ""
     yield table("Field | Type | Default | Description" if is_spec else "Field | Type | Description", rows)
     for inner, inner_path in nested:
         yield from _objects(inner, inner_path)
@@ -179,18 +179,18 @@ def _format_default(node: Mapping[str, Any], *, is_required: bool) -> str:
     return "required" if is_required else ""
 
 
-def _describe_field(name: str, node: Mapping[str, Any], *, is_spec: bool, is_required: bool) -> str:
-    """Return a field's description without its default and bounds. In a spec, add any limit on updates."""
+def _describe_field(
+    name: str, node: Mapping[str, Any], *, is_spec: bool, is_required: bool
+) -> tuple[str, str]:
+    """Return a field's description without its default and bounds, and in a spec any limit on updates."""
     whole = node["description"].removeprefix(f"{name} ")
     start = max(whole.rfind(rule.removesuffix(".")) for rule in meta.Change)
     text, change = whole[:start].rstrip(), whole[start:]
     if is_spec:
         for sentence in reversed(schema.describe_constraints(node, is_required=is_required)):
             text = text.removesuffix(f" {sentence}")
-        if change != meta.Change.ANY_TIME:
-            text = f"{text} *{change}*"
     text = re.sub(r"^(is|are) ", "", text)
-    return text[:1].upper() + text[1:]
+    return text[:1].upper() + text[1:], change if is_spec and change != meta.Change.ANY_TIME else ""
 
 
 # ---- reasons ---------------------------------------------------------------------------------------------

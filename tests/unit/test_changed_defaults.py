@@ -27,6 +27,7 @@ TESTS_OF_0_14 = {
     "`--time`": "test_without_a_terminal_the_flags_for_both_questions_are_printed",
     "deny the column": "test_an_owner_can_answer_for_a_column_whose_name_stays_at_the_edge",
     "`optional-inputs`": "test_a_table_is_refused_with_the_line_that_resolves_it",
+    "Omit the term": "test_each_step_after_the_only_dose_in_an_arm_works",
     "Send a number": "test_a_model_of_the_version_before_refuses_only_the_row_with_a_limit",
     "`values` or `gaps`": "test_limits_are_refused_until_a_setting_says_what_they_mean",
     "Hide that sheet": "test_a_second_sheet_with_the_same_header_is_refused_until_it_is_hidden",
