@@ -44,6 +44,10 @@ AT_ONCE = ("--dist", "loadfile", "--max-worker-restart=0", *HANGS)
 """A part whose worker crashes ends: it would wait for ever for the rest of that worker's file."""
 IN_ORDER = "--no-loadscope-reorder"
 """xdist would run the files with few, long tests last. The short files of tests/unit leave no core idle."""
+FIRST_IN_LINE = ("nice", "-n", "-10")
+"""Starts the tests on clusters, whose lab uses a third of a core even while it is idle. With the usual
+priority, the commands of these tests wait for all workers of the other parts, and the lab stays much longer.
+"""
 MINOR_VARIABLE = "HANSE_TEST_KUBERNETES"
 """Tells the tests (tests/fakes/controlplane.py) which minor version of Kubernetes to use."""
 NOTHING_SELECTED = 5
@@ -64,6 +68,8 @@ class Part:
     arguments: tuple[str, ...]
     paths: tuple[str, ...] = ()
     """Directories or files with its tests, beside those that `arguments` name."""
+    launcher: tuple[str, ...] = ()
+    """A command that starts pytest."""
 
 
 @dataclass(frozen=True)
@@ -143,7 +149,7 @@ def plan(findings: Findings, lanes: Collection[str] = LANES, *, clusters: str = 
 
     api_workers = ("-n", str(CORES), *AT_ONCE)
     on_api_servers = [Part(API_SERVERS, (*chosen("controlplane"), *api_workers), places)]
-    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION))]
+    on_clusters = [Part(FEDERATIONS, (*chosen("cluster"), FEDERATION), launcher=FIRST_IN_LINE)]
     if findings.no_api_server and not findings.lacking:
         on_api_servers = []
         left_out.append(f"Left out: {API_SERVERS}: {findings.no_api_server}")
@@ -203,9 +209,6 @@ def main(arguments: Sequence[str] | None = None) -> int:
     minors = (os.environ.setdefault(MINOR_VARIABLE, programs.quickest_minor()),)
     findings = Findings() if set(options.lanes) <= {TEST, SLOW, CONFORMANCE} else inspect_machine(minors)
     todo = plan(findings, options.lanes, clusters=options.clusters)
-    if todo.on_api_servers:
-        print(f"Looking for the {API_SERVERS}", flush=True)
-        todo = replace(todo, on_api_servers=tuple(map(narrow_to_files, todo.on_api_servers)))
     results = run_plan(replace(todo, checks=tuple(options.checks)), further, minors)
     print("\n".join(result.line for result in results))
     failed = next((result.status for result in results if result.status), 0)
@@ -237,9 +240,8 @@ class Result:
 
 
 def run(part: Part, further: Sequence[str], out: IO[str]) -> Result:
-    result = run_command(
-        part.title, [sys.executable, "-m", "pytest", *ALWAYS, *part.arguments, *part.paths, *further], out
-    )
+    pytest = [*part.launcher, sys.executable, "-m", "pytest"]
+    result = run_command(part.title, [*pytest, *ALWAYS, *part.arguments, *part.paths, *further], out)
     return replace(result, status=0) if result.status == NOTHING_SELECTED and further else result
 
 
@@ -269,13 +271,15 @@ def run_plan(todo: Plan, further: Sequence[str], minors: Sequence[str]) -> list[
         return [] if is_missing else run_parts(parts, out)
 
     programs = Background(lambda out: [make_programs(minors, out)] if todo.make_programs else [])
-    others = [
-        Background(lambda out: [run_check(target, out) for target in todo.checks]),
-        programs,
-        Background(functools.partial(run_with_programs, todo.on_api_servers)),
-        Background(functools.partial(run_with_programs, todo.on_clusters)),
-    ]
+    checks = Background(lambda out: [run_check(target, out) for target in todo.checks])
+    on_clusters = Background(functools.partial(run_with_programs, todo.on_clusters))
+    # The search takes one core for over a minute in a new clone. The work above uses the others meanwhile.
+    if todo.on_api_servers:
+        print(f"Looking for the {API_SERVERS}", flush=True)
+    narrowed = [narrow_to_files(part) for part in todo.on_api_servers]
+    on_api_servers = Background(functools.partial(run_with_programs, narrowed))
     results = run_parts(todo.local, sys.stdout)
+    others = (checks, programs, on_api_servers, on_clusters)
     return results + [result for work in others for result in work.follow()]
 
 
