@@ -44,7 +44,7 @@ CONTROLLERS = (
     "persistentvolumeclaim-protection-controller",
 )
 _PR_SET_PDEATHSIG = 1
-_LESS_CPU_TIME = {"GOGC": "400", "GOMAXPROCS": "1"}
+LESS_CPU_TIME = {"GOGC": "400", "GOMAXPROCS": "1"}
 """Go collects garbage less often, and no idle thread spins."""
 
 MINOR_VARIABLE = "HANSE_TEST_KUBERNETES"
@@ -239,7 +239,7 @@ def _spawn(plane: ControlPlane, name: str, program: pathlib.Path, *arguments: st
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=subprocess.STDOUT,
-                env=os.environ | _LESS_CPU_TIME,
+                env=os.environ | LESS_CPU_TIME,
                 start_new_session=True,
                 preexec_fn=lambda: libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL),
             )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import os
 import pathlib
 import shutil
@@ -26,11 +27,21 @@ def program() -> pathlib.Path:
 def run(*arguments: str, kubeconfig: pathlib.Path | None = None) -> subprocess.CompletedProcess[str]:
     """Run kubectl; a failure is the caller's to look at. Only the test's own time limit ends it."""
     named = [f"--kubeconfig={kubeconfig}"] if kubeconfig else []
-    return subprocess.run([str(program()), *named, *arguments], capture_output=True, text=True, check=False)
+    command, variables = [str(program()), *named, *arguments], os.environ | controlplane.LESS_CPU_TIME
+    return subprocess.run(command, env=variables, capture_output=True, text=True, check=False)
 
 
 def rendered(directory: pathlib.Path) -> list[dict[str, Any]]:
     """Return the objects of a kustomization."""
+    is_checked_in = directory.resolve().is_relative_to(controlplane.ROOT / "manifests")
+    text = _kustomize_once(directory.resolve()) if is_checked_in else _kustomize(directory)
+    return [manifest for manifest in fast_yaml.load_all(text) if manifest]
+
+
+def _kustomize(directory: pathlib.Path) -> str:
     result = run("kustomize", str(directory))
     assert result.returncode == 0, result.stderr
-    return [manifest for manifest in fast_yaml.load_all(result.stdout) if manifest]
+    return result.stdout
+
+
+_kustomize_once = functools.cache(_kustomize)

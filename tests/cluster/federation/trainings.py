@@ -12,6 +12,7 @@ import base64
 import contextlib
 import functools
 import json
+import os
 import subprocess
 import sys
 import tempfile
@@ -27,7 +28,7 @@ from hanse.simulation.clusters import federation
 from hanse.simulation.lab import base
 from hanse.simulation.lab import interface as labs
 from tests.cluster import labs as cluster_labs
-from tests.fakes import resources
+from tests.fakes import controlplane, resources
 from tests.process import federations
 
 NAMESPACE = "trials"
@@ -49,8 +50,8 @@ class Clusters:
 
     def kubectl(self, cluster: str, *arguments: str, stdin: str | None = None, check: bool = True) -> str:
         """Run kubectl on a cluster and return what it printed."""
-        argv = self.kubectl_command(cluster, *arguments)
-        done = subprocess.run(argv, input=stdin, capture_output=True, text=True, check=False)
+        argv, variables = self.kubectl_command(cluster, *arguments), os.environ | controlplane.LESS_CPU_TIME
+        done = subprocess.run(argv, env=variables, input=stdin, capture_output=True, text=True, check=False)
         if check and done.returncode:
             raise AssertionError(f"kubectl {' '.join(arguments)} on {cluster}: {done.stderr.strip()}")
         return done.stdout
