@@ -14,7 +14,8 @@ from playwright import async_api
 
 from tools import debian
 
-PROGRAMS = ("chromium", "chromium-browser", "google-chrome")
+PROGRAMS = ("chromium-headless-shell", "chromium", "chromium-browser", "google-chrome")
+"""The first is Chromium without the browser's own windows, which take half the CPU time of a test."""
 FLAGS = (
     "--no-sandbox",  # tests run as root
     "--disable-dev-shm-usage",
@@ -40,7 +41,7 @@ def _installed_program() -> str:
 
 def _install() -> None:
     debian.apt_get("update")
-    debian.apt_get("install", "-y", "--no-install-recommends", "chromium", "fonts-dejavu-core")
+    debian.apt_get("install", "-y", "--no-install-recommends", PROGRAMS[0], "fonts-dejavu-core")
 
 
 @contextlib.asynccontextmanager
