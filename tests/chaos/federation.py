@@ -92,6 +92,8 @@ class RunProcesses:
         self._hosts = hosts
         self.checkouts: dict[str, Path] = {}
         """Another version for the coordinator or an edge."""
+        self.checkout_servers: dict[Path, str] = {}
+        """The fork server that has imported such a version, if there is one."""
         # What spoils an interpreter does so as it starts, and a fork is one that has started.
         self._fork_server = "" if self._needs_sitecustomize else fork_server
         self._scenario = scenario.write(places, plan.shape)
@@ -218,8 +220,10 @@ class RunProcesses:
             extra[snapshots.RULE_VARIABLE] = "rounds=1"
         if self._needs_sitecustomize:
             extra["PYTHONPATH"] = os.pathsep.join(map(str, (ROOT, SITECUSTOMIZE)))
+        server = self._fork_server
         if name in self.checkouts:
             extra["PYTHONPATH"] = str(self.checkouts[name])
+            server = self.checkout_servers.get(self.checkouts[name], "")
         is_hub = name == "coordinator"
         directory = self._places.coordinator if is_hub else self._places.edge(name)
         module = self.module("coordinator" if is_hub else "agent")
@@ -230,7 +234,7 @@ class RunProcesses:
             self._places.logs,
             read_stdout=is_hub,
             extra=extra,
-            server="" if name in self.checkouts else self._fork_server,
+            server=server,
         )
         self._tasks.append(asyncio.create_task(self._watch_hub() if is_hub else self._watch_agent(name)))
 

@@ -7,11 +7,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from coordinator import open_files
-from federation.system import forkserver, library_settings
+from federation.system import forkserver, library_settings, operating_system
 from hanse.simulation.local import fork_servers
 
 ROOT = Path(__file__).resolve().parents[2]
-MODULES = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY, "tests.process.preload")
+PROGRAMS = (*fork_servers.BEFORE_NUMPY, *fork_servers.WITH_NUMPY)
+MODULES = (*PROGRAMS, "tests.process.preload")
 
 
 @contextlib.contextmanager
@@ -38,3 +39,15 @@ def run_server(*last_modules: str, **more_variables: str) -> Iterator[str]:
     modules = (*MODULES, *last_modules)
     with allow_interrupts(), forkserver.running(Path(tempfile.gettempdir()), modules, variables) as server:
         yield server
+
+
+@contextlib.contextmanager
+def run_server_of(checkout: Path) -> Iterator[str]:
+    """Yield the address of a server that is an earlier release's own, and has imported that release."""
+    variables = fork_servers.environment() | {library_settings.OPENMP: "1", "PYTHONPATH": str(checkout)}
+    if not operating_system.can_fork():
+        yield ""
+        return
+    with contextlib.closing(forkserver.Server(PROGRAMS, variables)) as server:
+        server.complete((), {})
+        yield server.address

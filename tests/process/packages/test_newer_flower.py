@@ -68,7 +68,7 @@ def test_the_advised_lock_lets_the_app_train_and_resume(tmp_path, start) -> None
 
 def simulate_on(tmp_path, *edits, options=(), server_app=federations.SERVER_APP) -> running.Run:
     """Run on an installed Flower with these edits, as in a user's own image."""
-    variables = other_flowers.install(tmp_path / "site", *edits) | {forkserver.VARIABLE: "none"}
+    variables = other_flowers.install(tmp_path / "site", *edits) | {forkserver.VARIABLE: ""}
     variables["PYTHONPATH"] += f":{running.ROOT}"
     scenario = federations.SimulationFiles(federations.honest(3), server_app=server_app).write(
         tmp_path / "study"

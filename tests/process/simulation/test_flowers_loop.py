@@ -149,7 +149,7 @@ def test_flower_1_42_runs_an_app_unless_it_clips_adaptively(tmp_path) -> None:
     variables = {
         "PYTHONPATH": f"{earlier_releases.install_earlier_flower()}:{running.ROOT}",
         "XDG_CACHE_HOME": str(tmp_path / "cache"),
-        forkserver.VARIABLE: "none",
+        forkserver.VARIABLE: "",
     }
     plain = write(tmp_path / "plain", "average.start(grid, arrays, 2)")
     run = running.simulate(tmp_path, plain, "--pool", environment=variables)
