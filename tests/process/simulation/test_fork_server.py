@@ -26,7 +26,9 @@ with open(SIGNALS, "a") as signals:
 TWO_CELLS = """
 import pathlib
 import hanse
+from federation.system import forks
 
+forks.ANSWER_SECONDS = 86_400  # a busy machine would start processes without the server
 first = hanse.simulate("../study", quiet=True)
 client = pathlib.Path("../study/app/tiny/client_app.py")
 client.write_text(client.read_text().replace('"first"', '"second"'))
