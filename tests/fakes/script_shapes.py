@@ -60,7 +60,9 @@ _OVERWRITING = {
     ),
     "from an archive": (
         "with tarfile.open('../a.tar', 'w') as archive: archive.add('client.py', 'state/n.txt')\n"
-        "with tarfile.open('../a.tar') as archive: archive.extractall(filter='data')\n"
+        "with tarfile.open('../a.tar') as archive:\n"
+        "    archive.extraction_filter = getattr(tarfile, 'data_filter', None)\n"  # from Python 3.11.4 on
+        "    archive.extractall()\n"
         "del archive"
     ),
     "after a new folder": f"try: os.mkdir('state')\nexcept FileExistsError: pass\n{CREATE}",

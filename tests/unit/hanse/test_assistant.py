@@ -201,12 +201,11 @@ async def test_an_assistant_starts_the_command(hub: api_server.ApiServer) -> Non
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("interruptible")
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 async def test_a_signal_ends_the_command_while_its_input_is_open(
     hub: api_server.ApiServer, number: signal.Signals
 ) -> None:
-    if signal.getsignal(number) is signal.SIG_IGN:
-        pytest.skip("the tests run in the background, so their processes ignore this signal")
     words = ["-m", "hanse.cli.main", "mcp", "--kubeconfig", str(hub.kubeconfig)]
     pipe = asyncio.subprocess.PIPE
     command = await asyncio.create_subprocess_exec(sys.executable, *words, stdin=pipe, stdout=pipe)
