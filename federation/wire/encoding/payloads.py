@@ -26,9 +26,10 @@ _ITEM = re.compile(
     rb"""\s*(?P<quote>['"])(?P<key>descr|fortran_order|shape)(?P=quote)\s*:\s*"""
     rb"""(?P<value>'[^'\\]{1,40}'|"[^"'\\]{1,40}"|True|False|\([0-9, ]{0,700}\))\s*[,}]"""
 )
-_FIELD_NAME = rb"""(?:'(?:[^'\\\n]|\\.)*+'|"(?:[^"\\\n]|\\.)*+")(?=[,)])"""
+# Before Python 3.11.5, `(?:...)*+` keeps what a failed repetition has read. An atomic group does not.
+_FIELD_NAME = rb"""(?:'(?>(?:[^'\\\n]|\\.)*)'|"(?>(?:[^"\\\n]|\\.)*)")(?=[,)])"""
 _OF_RECORDS_OR_OBJECTS = re.compile(
-    rb"\{'descr': (?:\[(?:%b|[\[\]() ,0-9])*+|'(?:\|O|[<>|][SUV]0|<f1)', )" % _FIELD_NAME
+    rb"\{'descr': (?:\[(?>(?:%b|[\[\]() ,0-9])*)|'(?:\|O|[<>|][SUV]0|<f1)', )" % _FIELD_NAME
     + rb"'fortran_order': (?:True|False), 'shape': \([0-9, ]*\), \} *\n"
 )
 """What `numpy.save` writes for arrays without plain numbers. A list of fields cannot hide another key."""
