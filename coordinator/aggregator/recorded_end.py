@@ -27,6 +27,9 @@ from federation.wire.messages import texts
 
 log = logs.get_logger(__name__)
 
+_CLOSED_PORT = 9
+"""The hub requires an address for clients, although none is to connect."""
+
 
 class _Record(pydantic.BaseModel, frozen=True, ser_json_bytes="base64", val_json_bytes="base64"):
     """report, finished: the last two messages that the hub has received."""
@@ -53,8 +56,10 @@ def report_again(config: aggregator_config.AggregatorConfig, fact: str) -> int:
     progress, finished = _decode(fact, config.spec_digest)
     log.info("training had ended", reason=finished.reason, detail=finished.render())
     exits.write_result(config.termination_log, finished)
-    with contextlib.suppress(TimeoutError, denials.Denied):  # the hub then reads the termination log
+    try:
         asyncio.run(_send(config, progress, finished))
+    except (OSError, denials.Denied) as error:  # the hub then reads the termination log
+        log.warning("hub not reached", error=repr(error))
     return 0 if finished.succeeded else 1
 
 
@@ -91,12 +96,13 @@ async def _send(
     finished: final_report.Finished,
 ) -> None:
     identity = identities.AggregatorIdentity(config.trust_domain, config.namespace, config.name)
+    address = coordinator_link.advertised_address(config, _CLOSED_PORT)
     with contextlib.closing(rounds_file.RoundsFile(config.journal_path / round_history.FILE)) as history:
         link = coordinator_link.CoordinatorLink(
             config.hub_address,
             config.hub_server_name,
             credentials.CredentialDirectory(config.credential_directory),
-            hello=coordinator_link.hello("", identity.server_name),  # no client is to connect
+            hello=coordinator_link.hello(address, identity.server_name),
             report=lambda _: progress,
             on_directive=lambda _: None,
             rng=random.Random(),  # noqa: S311  (spreads retries, not used for security)

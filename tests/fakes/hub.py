@@ -18,6 +18,7 @@ from federation.trust import credentials
 from federation.trust import identity as identities
 from federation.wire import denials
 from federation.wire import hanse_pb2 as pb
+from federation.wire.network import addresses
 from tests.fakes import certificates
 
 import grpc.aio  # isort: skip  # after federation.trust
@@ -129,6 +130,8 @@ class AggregatorsHub(pb_grpc.ProgressServicer):
         async for message in messages:
             match message.WhichOneof("body"):
                 case "hello":
+                    if not addresses.is_host_port(message.hello.exchange_address):
+                        raise denials.Denied(denials.Reason.BAD_MESSAGE, detail="the hello has no address")
                     if not self.exchange_address.done():
                         self.exchange_address.set_result(message.hello.exchange_address)
                 case "report":
