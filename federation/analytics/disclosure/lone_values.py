@@ -31,24 +31,25 @@ _MOST_LEVELS: Final = 5
 class LoneValues:
     """Holds the rows of a column that stand alone in some group.
 
-    background: what the others in such a group have; NaN if they have no value.
+    substitute: the number that they get instead, or NaN for none.
     """
 
     rows: Flags
-    background: float
+    substitute: float
 
     def hide(self, column: Column, numbers: Floats) -> Column:
-        """Return the column in which these rows have the background. numbers: what its cells mean."""
-        if math.isnan(self.background):
+        """Return the column in which these rows have the substitute. numbers: what its cells mean."""
+        if math.isnan(self.substitute):
             return column.with_value(self.rows, None)
         # A cell such as `0 mg` or a date is copied, because a plain number would not be read alike.
-        return column[np.where(self.rows, np.argmax(numbers == self.background), np.arange(len(column)))]
+        return column[np.where(self.rows, np.argmax(numbers == self.substitute), np.arange(len(column)))]
 
 
 def find(table: reading.Table, schema: Schema, *, shows_classes: bool) -> dict[str, LoneValues]:
     """Return, by column, the numbers that a table template must hide.
 
-    No cell may be chosen by its label. If a class has a lone value, the edge therefore hides the column.
+    A lone value in a category becomes what the others there have. In a class, that would teach the model that
+    the class never has such values, so the cell gets the column's usual value instead.
 
     shows_classes: the hub reads this edge's sums of each class.
     """
@@ -57,10 +58,29 @@ def find(table: reading.Table, schema: Schema, *, shows_classes: bool) -> dict[s
     numbers = {name: schema.numbers_in(table, name) for name in (*schema.numbers, *schema.dates)}
     categories = [table[name].indices_in(texts) for name, texts in schema.texts.items()]
     lone = find_in_groups(numbers, list_groups(categories, numbers.values()), table.persons)
-    if shows_classes:
-        for name in find_in_groups(numbers, list_groups([schema.targets(table)], ()), table.persons):
-            lone[name] = LoneValues(~np.isnan(numbers[name]), math.nan)
+    if lone or not shows_classes:
+        return lone
+    for name, found in _list_lone_values(numbers, list_groups([schema.targets(table)], ()), table.persons):
+        values = numbers[name]
+        usual = _find_usual_exception(values, table.persons)
+        rows = ~np.isnan(values) if math.isnan(usual) else found.rows & (values != usual)
+        if rows.any():
+            lone.setdefault(name, LoneValues(rows, usual))
     return lone
+
+
+def _find_usual_exception(values: Floats, persons: Persons) -> float:
+    """Return the median of the values that are no background, or NaN if too few persons have one.
+
+    It stays the same when other values are replaced by it.
+    """
+    is_exception = np.logical_and.reduce([rows for _, rows in _list_backgrounds(values, persons)])
+    donors = persons[is_exception]
+    return (
+        float(values[is_exception][donors.find_middle(values[is_exception])])
+        if donors.are_enough
+        else math.nan
+    )
 
 
 def list_groups(categories: Iterable[np.ndarray], numbers: Iterable[Floats]) -> Iterator[Flags]:
@@ -78,16 +98,24 @@ def find_in_groups(
     numbers: Mapping[str, Floats], groups: Iterable[Flags], persons: Persons
 ) -> dict[str, LoneValues]:
     """Return the lone values of each column that has any, against one of its backgrounds."""
+    lone: dict[str, LoneValues] = {}
+    for name, found in _list_lone_values(numbers, groups, persons):
+        lone.setdefault(name, found)
+    return lone
+
+
+def _list_lone_values(
+    numbers: Mapping[str, Floats], groups: Iterable[Flags], persons: Persons
+) -> Iterator[tuple[str, LoneValues]]:
     suspects = [
         (name, background, rows)
         for name, values in numbers.items()
         for background, rows in _list_backgrounds(values, persons)
     ]
     if not suspects or not len(members := np.array(list(groups))):
-        return {}
+        return
     counts = np.array([rows for *_, rows in suspects], np.float32) @ members.T.astype(np.float32)
     may_be_one_person = (counts > 0) & (counts <= np.bincount(persons.keys).max())
-    lone: dict[str, LoneValues] = {}
     for (name, background, rows), candidates in zip(suspects, may_be_one_person, strict=True):
         cells = [
             cell
@@ -96,8 +124,7 @@ def find_in_groups(
             and not np.isin(np.abs(numbers[name][cell] - background), _SMALL_DIFFERENCES).all()
         ]
         if cells:
-            lone.setdefault(name, LoneValues(np.logical_or.reduce(cells), background))
-    return lone
+            yield name, LoneValues(np.logical_or.reduce(cells), background)
 
 
 def _list_backgrounds(values: Floats, persons: Persons) -> Iterator[tuple[float, Flags]]:

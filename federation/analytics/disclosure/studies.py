@@ -323,7 +323,10 @@ class Check:
             if not _has_lone_value([outcome, *terms[:count]], self.table.persons):
                 break
             culprit = terms[count - 1]
-        return None if culprit is None else Refusal(Reason.APART, culprit.label)
+        if culprit is None:
+            return None
+        categories = [name for term in terms if not term.has_numbers for name in term.columns]
+        return Refusal(Reason.APART, culprit.label, self.find_merging(categories))
 
     def _find_remedies_for_dominance(self, term: Term) -> Remedy:
         """Try the logarithm of a column, and its rows without the dominant ones."""

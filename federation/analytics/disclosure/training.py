@@ -4,7 +4,7 @@ An edge does not refuse a training for a rare input. It replaces the cell or lea
 
     a category of too few persons                     counts as a missing value
     missing values of too few, or an extreme number   get the column's usual value at this edge
-    the only person's number in a group               becomes that of the others, if sums of products leave
+    the only person's number in a group               becomes a common one, if sums of products leave
     too few persons whom the inputs set apart         the rows are left out, if sums of products leave
 
 No row is ever chosen by its label. An edge that dropped its few deaths would train on survivors, and the

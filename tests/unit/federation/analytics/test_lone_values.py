@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import statistics
 from pathlib import Path
 
 import numpy as np
@@ -74,9 +75,19 @@ def test_the_only_value_in_a_group_counts_as_missing(tmp_path: Path, group: str,
     assert division.withheld[1:] == [1, 0, 0]
 
 
-def test_the_only_value_in_a_class_hides_the_column_instead_of_choosing_by_label(tmp_path: Path) -> None:
-    division = divide(tmp_path, list_patients("class"))
-    assert (len(division.training.targets), count_values(division)) == (80, 0)
+@pytest.mark.parametrize("background", ["", 0])
+def test_the_only_value_in_a_class_becomes_the_median_and_all_others_stay(
+    tmp_path: Path, background: object
+) -> None:
+    rows = list_measured_patients("class", background, secret=130.25)
+    others = [row[2] for row in rows[1:] if row[2]]
+
+    division = divide(tmp_path, rows)
+
+    troponins, labels = division.training.features[:, 0], division.training.targets
+    assert troponins[labels == 1].sum() == statistics.median_low([*others, 130.25])
+    assert sorted(troponins[(labels == 0) & (troponins > 0)]) == sorted(others)
+    assert (len(labels), division.withheld[1:]) == (80, [1, 0, 0])
 
 
 @pytest.mark.parametrize(
@@ -104,9 +115,22 @@ def test_no_product_with_a_flag_has_one_value_in_a_sparse_table(tmp_path: Path, 
     ]
     examples = divide(tmp_path, rows).training
 
-    flags = [*examples.features[:, 2:].T.astype(bool), examples.targets == 1]
-    for values, flag in itertools.product(examples.features[:, :2].T, flags):
+    for values, flag in itertools.product(
+        examples.features[:, :2].T, examples.features[:, 2:].T.astype(bool)
+    ):
         assert 1 not in (np.count_nonzero(values[flag]), np.count_nonzero(values[~flag]))
+    for values in examples.features[:, :2].T:
+        assert_only_the_median_stands_alone(examples, values)
+
+
+def assert_only_the_median_stands_alone(examples: training.Examples, values: np.ndarray) -> None:
+    """The sum of a class in which one person has values must say nothing about that person."""
+    persons = examples.persons.keys
+    first_values = dict(zip(persons[values > 0][::-1], values[values > 0][::-1], strict=True))
+    for label in (0, 1):
+        cell = (examples.targets == label) & (values > 0)
+        if len(set(persons[cell])) == 1:
+            assert set(values[cell]) == {statistics.median_low(first_values.values())}
 
 
 def list_measured_patients(group: str, background: float, secret: float = SECRET) -> list[tuple]:
@@ -127,11 +151,6 @@ def test_the_only_exception_in_a_group_gets_the_value_of_the_others(
     expected = [background, *(row[2] for row in rows[1:])]
     assert sorted(division.training.features[:, 0]) == sorted(expected)
     assert division.withheld[1:] == [1, 0, 0]
-
-
-def test_the_only_exception_in_a_class_hides_the_column(tmp_path: Path) -> None:
-    division = divide(tmp_path, list_measured_patients("class", 0))
-    assert (len(division.training.targets), count_values(division)) == (80, 0)
 
 
 @pytest.mark.parametrize(("secret", "stays"), [(1, True), (4, True), (5, False), (3.5, False)])
@@ -187,8 +206,9 @@ def test_the_template_changes_a_table_with_zeros_only_if_a_sum_is_one_persons(
     division = divide(tmp_path, rows)
 
     examples = division.training
-    factors = [*examples.features[:, 1:].T, examples.targets]
-    assert not has_product_of_one_person(examples.persons.keys, examples.features[:, 0], factors)
+    troponins, *factors = examples.features.T
+    assert not has_product_of_one_person(examples.persons.keys, troponins, factors)
+    assert_only_the_median_stands_alone(examples, troponins)
     assert division.withheld[1] == was_exposed
 
 
@@ -224,3 +244,22 @@ def test_a_site_refuses_exactly_the_models_in_which_a_sum_is_one_persons(tmp_pat
         assert judge_study(tmp_path, rows, {"hanse.masked": True}) is None
         assert judge_study(tmp_path, rows, {"minimum-persons": 1}) is None
     assert verdicts == {True, False}
+
+
+def test_a_site_advises_to_merge_the_level_with_the_only_dose(tmp_path: Path) -> None:
+    lines = ["arm,dose,y"]
+    for number in range(90):
+        dose = SECRET if number == 0 else 0 if number % 3 == 0 else 40.25 + number
+        lines.append(f"{'abc'[number % 3]},{dose},{number * 7 % 61}")
+
+    def check(levels: list[str], **config: object) -> None:
+        table, _ = read(tmp_path, lines, **config)
+        outcome, dose = (studies.Term(name, [name], table[name].numbers[:, None]) for name in ("y", "dose"))
+        codes = table["arm"].indices_in(levels)
+        arm = studies.Term("arm", ["arm"], np.eye(len(levels))[codes, 1:], [codes])
+        studies.Check(table, np.arange(len(table)), {}).check_model(outcome, [arm, dose], [])
+
+    with pytest.raises(studies.Refusal) as refused:
+        check(["a", "b", "c"])
+    assert studies.Remedy.MERGING in refused.value.remedies
+    check(["b", "c"], values="arm: a=b")
