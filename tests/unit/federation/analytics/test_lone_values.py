@@ -263,3 +263,78 @@ def test_a_site_advises_to_merge_the_level_with_the_only_dose(tmp_path: Path) ->
         check(["a", "b", "c"])
     assert studies.Remedy.MERGING in refused.value.remedies
     check(["b", "c"], values="arm: a=b")
+
+
+def list_troponins(directory: Path, rows: list[tuple]) -> list[float]:
+    return sorted(divide(directory, rows).training.features[:, 0])
+
+
+def test_a_value_that_is_alone_in_its_category_and_its_class_costs_only_itself(tmp_path: Path) -> None:
+    rows = [(*row[:4], int(row[1] == "yes" or row[2] == "")) for row in list_patients("category")]
+    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] or 0 for row in rows[1:])])
+
+
+def test_a_class_with_a_lone_value_among_too_few_exceptions_loses_the_column(tmp_path: Path) -> None:
+    """The median of three exceptions would be one of three people's."""
+    exceptions = {0: SECRET, 30: 70.5, 31: 80.5}
+    rows = [
+        (f"P{number}", "no", exceptions.get(number, 150 * (number >= 50)), number * 7 % 61, int(number < 20))
+        for number in range(80)
+    ]
+    assert set(list_troponins(tmp_path, rows)) == {0}
+
+
+@pytest.mark.parametrize("level", [0, 4])
+def test_a_sum_over_all_but_one_end_of_a_score_hides_its_only_value(tmp_path: Path, level: int) -> None:
+    """Everybody else with a troponin has this level, so the product shows the first patient's."""
+    rows = [("P", "no", SECRET, abs(level - 1), 0)]
+    rows += [(f"A{number}", "no", 0, number % 5, number % 2) for number in range(50)]
+    rows += [(f"B{number}", "no", 60.5 + number, level, number % 2) for number in range(30)]
+    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] for row in rows[1:])])
+
+
+def test_two_people_with_one_visit_each_are_not_one_person_with_two(tmp_path: Path) -> None:
+    rows = list_patients("category", measured=2)
+    rows.append(rows[-1])
+    assert {SECRET, SECRET + 1} <= set(list_troponins(tmp_path, rows))
+
+
+def test_a_column_with_two_values_is_a_category(tmp_path: Path) -> None:
+    rows = [(*row[:2], 0 if row[2] == "" else SECRET, *row[3:]) for row in list_patients("category")]
+    assert list_troponins(tmp_path, rows).count(SECRET) == 41
+
+
+def test_a_small_step_below_the_ceiling_of_a_score_stays(tmp_path: Path) -> None:
+    assert 148 in list_troponins(tmp_path, list_measured_patients("category", 150, secret=148))
+
+
+def test_a_site_refuses_the_only_dose_in_a_cell_of_an_interaction(tmp_path: Path) -> None:
+    lines = ["arm,sex,dose"]
+    for number in range(80):
+        dose = SECRET if number == 0 else 0 if number % 4 == 0 else 40.25 + number
+        lines.append(f"{'ab'[number % 2]},{'fm'[number // 2 % 2]},{dose}")
+    table, _ = read(tmp_path, lines, {"minimum-persons": 2})
+    codes = [table["arm"].indices_in(["a", "b"]), table["sex"].indices_in(["f", "m"])]
+    dose = studies.Term("dose", ["dose"], table["dose"].numbers[:, None])
+    both = studies.Term("arm:sex", ["arm", "sex"], (codes[0] * codes[1])[:, None] * 1.0, codes)
+    arm = studies.Term("arm", ["arm"], codes[0][:, None] * 1.0, codes[:1])
+    check = studies.Check(table, np.arange(len(table)), {})
+
+    check.check_model(dose, [arm], [])
+    with pytest.raises(studies.Refusal) as refused:
+        check.check_model(dose, [both, arm], [])
+    assert refused.value.subject == "arm:sex"
+
+
+def test_zero_is_a_background_also_among_negative_values(tmp_path: Path) -> None:
+    rows = [
+        (*row[:2], row[2] - 200 * (row[0] > "P5" and row[2] > 0), *row[3:])
+        for row in list_measured_patients("category", 0)
+    ]
+    assert min(row[2] for row in rows) < 0
+    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] for row in rows[1:])])
+
+
+def test_masks_keep_the_only_value_in_a_class(tmp_path: Path) -> None:
+    division = divide(tmp_path, list_measured_patients("class", 0, secret=130.25), {"hanse.masked": True})
+    assert 130.25 in np.vstack([division.training.features, division.held_out.features])

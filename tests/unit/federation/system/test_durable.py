@@ -8,6 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from federation.system import durable
+from tests.fakes import system_calls
 
 
 def test_what_memory_has_of_a_file_is_forgotten(tmp_path: pathlib.Path) -> None:
@@ -64,3 +65,16 @@ def test_a_replaced_directory_is_whole_wherever_its_writer_dies(tmp_path: pathli
         write_version(image / "lab.heart", "third")
         assert list(image.iterdir()) == [image / "lab.heart"]
         assert read_version(image / "lab.heart") == ["third"] * 2
+
+
+@pytest.mark.linux
+def test_a_removed_directory_does_not_return_after_a_power_cut(
+    tmp_path: pathlib.Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    write_version(tmp_path / "lab.heart", "first")
+    synced_listings = []
+    system_calls.before(monkeypatch, "fsync", lambda _: synced_listings.append(list(tmp_path.iterdir())))
+
+    durable.remove(tmp_path / "lab.heart")
+
+    assert synced_listings == [[]]
