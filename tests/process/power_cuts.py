@@ -31,6 +31,7 @@ DISPOSABLE = {
     "the outcome of a division, which the next agent repeats": ("*/summary.json",),
     "what the aggregator removes at its start": ("*/work/app/*",),
     "how far the journal's index is known to be durable": ("*/journal/committed",),
+    "the count of a journal's writers, which only running ones compare": ("*/journal/lock",),
     "the test app's sign that it waits": ("*/seen.json",),
 }
 """All that may stay unsynced while an app trains, by reason."""
