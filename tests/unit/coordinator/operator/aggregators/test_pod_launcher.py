@@ -69,3 +69,28 @@ def test_what_removes_a_journal_is_the_hubs_own_image() -> None:
         "cardiology", "hospitals", "u1", 1, spec, read_status({}), snapshot.App("sha256:0")
     )
     assert launcher().cleanup(training).image == "hanse/coordinator"
+
+
+def test_an_aggregator_can_tell_the_end_of_other_settings_from_its_own() -> None:
+    def read_digest(**fields: Any) -> str:
+        training = snapshot.Training(
+            "cardiology",
+            "hospitals",
+            "u1",
+            1,
+            specs.spec(**fields),
+            read_status({}),
+            snapshot.App("sha256:0"),
+        )
+        places = {
+            "credential_directory": "/credentials",
+            "work_directory": "/work",
+            "model_store": "file:///m",
+        }
+        settings = aggregator_workloads.build_config(
+            training, 1, SETTINGS, app_bundle=None, hub_address="127.0.0.1:1", **places
+        )
+        return settings.spec_digest
+
+    assert read_digest() == read_digest(suspend=True)
+    assert read_digest() != read_digest(app={"runConfig": {"lr": 0.5}})
