@@ -71,7 +71,7 @@ class Journal:
 
         Raises: JournalObsoleteError if it belongs to something else;
             JournalOfAnotherAppError if only the app differs, and there are entries to resume from;
-            JournalEndedError;
+            JournalEndedError if its training has ended;
             JournalDamagedError; lock.LockHeldError if another process writes it; DiskFullError;
             JournalUnusableError if it has a newer format, or the disk cannot be read or written; OSError.
         """

@@ -60,10 +60,10 @@ def find(table: reading.Table, schema: Schema, *, shows_classes: bool) -> dict[s
     lone = find_in_groups(numbers, list_groups(categories, numbers.values()), table.persons)
     if lone or not shows_classes:
         return lone
-    for name, found in _list_lone_values(numbers, list_groups([schema.targets(table)], ()), table.persons):
+    for name, in_group in _list_lone_values(numbers, list_groups([schema.targets(table)], ()), table.persons):
         values = numbers[name]
         usual = _find_usual_exception(values, table.persons)
-        rows = ~np.isnan(values) if math.isnan(usual) else found.rows & (values != usual)
+        rows = ~np.isnan(values) if math.isnan(usual) else in_group.rows & (values != usual)
         if rows.any():
             lone.setdefault(name, LoneValues(rows, usual))
     return lone
@@ -99,8 +99,8 @@ def find_in_groups(
 ) -> dict[str, LoneValues]:
     """Return the lone values of each column that has any, against one of its backgrounds."""
     lone: dict[str, LoneValues] = {}
-    for name, found in _list_lone_values(numbers, groups, persons):
-        lone.setdefault(name, found)
+    for name, in_group in _list_lone_values(numbers, groups, persons):
+        lone.setdefault(name, in_group)
     return lone
 
 

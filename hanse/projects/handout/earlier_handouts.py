@@ -78,11 +78,13 @@ def finish(target: Path, generated: tuple[str, ...]) -> None:
 def _keep_edits(target: Path, generated: tuple[str, ...]) -> list[str]:
     """Copy the changed and added files into a new directory, which Hanse never deletes."""
     try:
-        written = json.loads((target / _DIGESTS).read_bytes())
+        original_digests = json.loads((target / _DIGESTS).read_bytes())
     except (FileNotFoundError, ValueError):  # any file may be an edited one
-        written = {}
+        original_digests = {}
     edited = [
-        name for name, digest in _digest_files(target, generated).items() if written.get(name) != digest
+        name
+        for name, digest in _digest_files(target, generated).items()
+        if original_digests.get(name) != digest
     ]
     if not edited:
         return []
