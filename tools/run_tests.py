@@ -26,12 +26,14 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO
+from xml.etree import ElementTree as ET
 
 ROOT = Path(__file__).resolve().parents[1]
 LANES = ("test", "test-slow", "test-conformance", "test-machine", "test-kubernetes")
 TEST, SLOW, CONFORMANCE, MACHINE, KUBERNETES = LANES
 RELEASE, WEEKLY = "release-check", "test-all"
 SHOW_SECONDS = 1.0
+SHOWN_CHARACTERS = 300
 ALWAYS = ("-p", "tools.lane_times", "--durations=10", "--durations-min=10", "--maxfail=10")
 """Each part shows where its time went. A fault that makes many tests wait for ever ends it soon."""
 HANGS = ("-o", "faulthandler_timeout=1600", "-o", "faulthandler_exit_on_timeout=true")
@@ -217,6 +219,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
     if other_lanes := [lane for lane in LANES if lane not in options.lanes]:
         print(f"Other lanes have more tests: make {' '.join(other_lanes)}")
     print(NOT_FULL)
+    for result in results:
+        for failure in result.failures:
+            print(f"FAILED  {failure}")
     if todo.left_out and in_ci:
         print("In CI every part has to run.", file=sys.stderr)
         return failed or 1
@@ -231,6 +236,8 @@ class Result:
     status: int
     minutes: float
     cpu_minutes: float = 0.0
+    failures: tuple[str, ...] = ()
+    """Each failed test with its error. They are printed last, because a CI may keep only the log's end."""
 
     @property
     def line(self) -> str:
@@ -241,8 +248,22 @@ class Result:
 
 def run(part: Part, further: Sequence[str], out: IO[str]) -> Result:
     pytest = [*part.launcher, sys.executable, "-m", "pytest"]
-    result = run_command(part.title, [*pytest, *ALWAYS, *part.arguments, *part.paths, *further], out)
+    with tempfile.TemporaryDirectory(prefix="hanse-tests-") as scratch:
+        report = Path(scratch, "report.xml")
+        arguments = (f"--junitxml={report}", *part.arguments, *part.paths, *further)
+        result = run_command(part.title, [*pytest, *ALWAYS, *arguments], out)
+        if result.status and report.exists():
+            result = replace(result, failures=read_failures(report))
     return replace(result, status=0) if result.status == NOTHING_SELECTED and further else result
+
+
+def read_failures(report: Path) -> tuple[str, ...]:
+    return tuple(
+        f"{case.get('classname')}::{case.get('name')}: {problem.get('message', '')[:SHOWN_CHARACTERS]}"
+        for case in ET.parse(report).iter("testcase")
+        for problem in case
+        if problem.tag in {"failure", "error"}
+    )
 
 
 def run_check(target: str, out: IO[str]) -> Result:

@@ -158,3 +158,18 @@ def test_the_parts_on_clusters_are_shown_afterwards(capfdbinary: pytest.CaptureF
         < printed.index("--- a version")
         < printed.index(f"pytest {pytest.__version__}")
     )
+
+
+@pytest.mark.slow
+def test_a_result_names_the_failed_tests_and_their_errors(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    (tmp_path / "test_some.py").write_text(
+        "def test_passes(): ...\n"
+        "def test_fails(): raise OSError('no luck')\n"
+        "def test_cannot_begin(no_such_fixture): ...\n"
+    )
+    part = tool.Part("a part", (f"--rootdir={tmp_path}",), (str(tmp_path),))
+    (result,) = tool.run_plan(tool.Plan(on_clusters=(part,)), (), ())
+    failed, not_begun = result.failures
+    assert failed == "test_some::test_fails: OSError: no luck"
+    assert not_begun.startswith("test_some::test_cannot_begin: failed on setup")
