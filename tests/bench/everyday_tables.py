@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.bench import everyday_costs, hanse, old_federation, processes, tables
 from tests.bench.everyday_costs import Comparison, run_command
-from tests.fakes import controlplane
+from tests.fakes import ports
 
 _HANSE = (tables.PYTHON, *everyday_costs.HANSE)
 _TURNS = 5
@@ -103,15 +103,15 @@ def compare_predictions(directory: Path, quick: bool) -> Iterator[Comparison]:
         table = _write_table(directory, rows)
         seconds, baseline = json.loads(run_command(directory, tables.PYTHON, "-c", _TIME_CALLS, table))
         yield Comparison(f"`run.predict`, {rows:,} rows", seconds, baseline, 1)
-    ports = dict(zip(("hanse", "baseline"), controlplane.free_ports(2), strict=True))
+    port_of = {"hanse": ports.reserve(), "baseline": ports.reserve()}
     with processes.Group(directory, everyday_costs.build_environment(directory)) as group:
-        group.start("hanse", [*map(str, _HANSE), "serve", "run", "--port", str(ports["hanse"])])
-        group.start("baseline", [str(tables.PYTHON), "-c", _SERVE, str(ports["baseline"])])
-        group.wait_until(lambda: all("http://" in group.said(name) for name in ports), "the servers", 300)
+        group.start("hanse", [*map(str, _HANSE), "serve", "run", "--port", str(port_of["hanse"])])
+        group.start("baseline", [str(tables.PYTHON), "-c", _SERVE, str(port_of["baseline"])])
+        group.wait_until(lambda: all("http://" in group.said(name) for name in port_of), "the servers", 300)
         for size, rows, requests, limit in (("one row", 1, 50, 0.5), ("10,000 rows", 10_000, 2, 1)):
             body = run_command(directory, tables.PYTHON, "-c", _TO_JSON, table, rows).encode()
             _, *turns = (
-                [_time_requests(group.pid(name), port, body, requests) for name, port in ports.items()]
+                [_time_requests(group.pid(name), port, body, requests) for name, port in port_of.items()]
                 for _ in range(1 + _TURNS)
             )
             seconds, baseline = map(statistics.median, zip(*turns, strict=True))

@@ -25,7 +25,7 @@ from federation.apps import bundle
 from federation.kube import client, stores
 from tests.bench import hanse, processes
 from tests.chaos import proxy
-from tests.fakes import apps, controlplane, resources, written
+from tests.fakes import apps, controlplane, ports, resources, written
 
 EDGE, SYSTEM, TRAINING = "budapest", "hanse-system", "FederatedTraining"
 _PATIENCE_SECONDS = 600.0
@@ -116,7 +116,7 @@ class Federation:
     def __init__(self, api: client.Client, plane: controlplane.ControlPlane, group: processes.Group) -> None:
         self.api, self.group, self._directory = api, group, group.directory
         self._app = bundle.pack(apps.write(self._directory / "app"))
-        self._enrollment_port, self._control_port, self._metrics_port = controlplane.free_ports(3)
+        self._enrollment_port, self._control_port, self._metrics_port = (ports.reserve() for _ in range(3))
         self.link = proxy.Proxy("127.0.0.1", self._control_port)
         self._hub = config.CoordinatorConfig(
             state_directory=self._directory / "hub",

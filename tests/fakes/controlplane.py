@@ -17,7 +17,6 @@ import pathlib
 import secrets
 import shutil
 import signal
-import socket
 import ssl
 import subprocess
 import tempfile
@@ -30,7 +29,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from federation.kube import client
-from tests.fakes import fast_yaml
+from tests.fakes import fast_yaml, ports
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CONTROLLERS = (
@@ -49,6 +48,10 @@ LESS_CPU_TIME = {"GOGC": "400", "GOMAXPROCS": "1"}
 
 MINOR_VARIABLE = "HANSE_TEST_KUBERNETES"
 """An environment variable with the minor version of Kubernetes that tests use, such as 1.34."""
+
+
+class ProgramEnded(Exception):
+    """A program ended while the API server was starting. The text has the end of its log."""
 
 
 def programs() -> Mapping[str, pathlib.Path]:
@@ -153,22 +156,23 @@ def start(
     users: further users by name with their groups (`{"edge": ["system:authenticated"]}`).
     flags: further ones of the API server.
     """
-    paths = programs()
-    directory = pathlib.Path(tempfile.mkdtemp(prefix="hanse-controlplane-"))
-    plane = ControlPlane(directory, "", directory / "admin.kubeconfig", [])
+    everyone = {"admin": ["system:masters"], **(users or {})}
+
+    def attempt() -> ControlPlane:
+        directory = pathlib.Path(tempfile.mkdtemp(prefix="hanse-controlplane-"))
+        plane = ControlPlane(directory, "", directory / "admin.kubeconfig", [])
+        try:
+            _start(plane, programs(), everyone, controllers=controllers, crds=crds, flags=flags)
+        except BaseException:
+            plane.stop()
+            raise
+        return plane
+
     try:
-        _start(
-            plane,
-            paths,
-            {"admin": ["system:masters"], **(users or {})},
-            controllers=controllers,
-            crds=crds,
-            flags=flags,
-        )
-    except BaseException:
-        plane.stop()
-        raise
-    return plane
+        return attempt()
+    except ProgramEnded as error:  # the API server gives up if a step of its start takes too long
+        print(f"Starting again, because {error}")
+        return attempt()
 
 
 def _start(
@@ -181,7 +185,7 @@ def _start(
     flags: Sequence[str],
 ) -> None:
     directory = plane.directory
-    client_port, peer_port, secure_port = free_ports(3)
+    client_port, peer_port, secure_port = (ports.reserve() for _ in range(3))
     etcd = f"http://127.0.0.1:{client_port}"
     plane.server = f"https://127.0.0.1:{secure_port}"
     _spawn(
@@ -250,17 +254,6 @@ def _name(process: subprocess.Popen[bytes]) -> str:
     return pathlib.Path(str(process.args[0])).name  # type: ignore[index]
 
 
-def free_ports(count: int) -> list[int]:
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for listener in sockets:
-            listener.bind(("127.0.0.1", 0))
-        return [int(listener.getsockname()[1]) for listener in sockets]
-    finally:
-        for listener in sockets:
-            listener.close()
-
-
 def write_kubeconfig(path: pathlib.Path, server: str, user: str, token: str) -> None:
     path.write_text(
         yaml.safe_dump(
@@ -300,7 +293,7 @@ def _until(plane: ControlPlane, token: str, path: str) -> None:
             if process.poll() is not None:
                 name = _name(process)
                 log = (plane.directory / f"{name}.log").read_text(errors="replace")[-2000:]
-                raise RuntimeError(f"{name} ended with {process.returncode}:\n{log}")
+                raise ProgramEnded(f"{name} ended with {process.returncode}:\n{log}")
         try:
             with opener.open(request, timeout=5) as answer:
                 if answer.status == 200:

@@ -19,7 +19,7 @@ from federation.kube import client, errors
 from federation.trust import credentials
 from federation.trust import identity as identities
 from federation.wire import hanse_pb2 as pb
-from tests.fakes import apps, controlplane, resources, running_hub
+from tests.fakes import apps, controlplane, ports, resources, running_hub
 from tests.fakes.waiting import until_answer as until
 
 _numbers = itertools.count(1)
@@ -48,7 +48,7 @@ class Scene:
             await self.api.delete("EdgeCluster", left["metadata"]["name"])
 
     def start(self, pod: str, **changes: Any) -> None:
-        self.probed[pod] = f"127.0.0.1:{controlplane.free_ports(1)[0]}"
+        self.probed[pod] = f"127.0.0.1:{ports.reserve()}"
         settings = config.CoordinatorConfig(
             state_directory=self.directory / pod,
             enrollment_listen="127.0.0.1:0",

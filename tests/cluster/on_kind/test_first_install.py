@@ -24,7 +24,7 @@ from hanse.simulation.lab.bare import inside
 from tests.cluster import engine, labs, recipe_tools
 from tests.cluster.manual import ROOT, Shell
 from tests.cluster.on_kind.conftest import LAB
-from tests.fakes import controlplane
+from tests.fakes import ports
 from tools import conda
 
 pytestmark = [pytest.mark.full, pytest.mark.timeout(5400)]
@@ -92,7 +92,7 @@ def running(*command: object) -> Iterator[None]:
 def test_two_commands_install_a_hub_on_kind(
     with_podman: dict[str, str], kubectl: Path, tmp_path: Path, docker: engine.Engine
 ) -> None:
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     build, install = (
         line.replace("YOUR.REGISTRY", f"localhost:{port}")
         for line in re.findall(r"(?m)^    (make \w+ REGISTRY=.*)$", (ROOT / "README.md").read_text())

@@ -16,7 +16,7 @@ from edge_agent.audit import writer
 from federation.api.owner_rules import approvals, dataset_privacy
 from federation.audit import events, files
 from federation.kube import client
-from tests.fakes import controlplane, kubernetes_edge
+from tests.fakes import controlplane, kubernetes_edge, ports
 
 pytestmark = pytest.mark.controlplane
 cluster = kubernetes_edge.cluster
@@ -64,7 +64,7 @@ async def test_the_owner_is_told_once_an_hour_what_needs_attention(
         "ReplyStopped",
     ]
 
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     server = asyncio.create_task(owner_metrics.serve(port, lambda: teller.samples, "127.0.0.1"))
     text = ""
     async with aiohttp.ClientSession() as http:

@@ -258,9 +258,11 @@ def test_images_for_another_architecture_are_refused_and_corrected_ones_arrive(
         until(lambda: read_image().endswith(NEXT_BUILD))
         let_pods_run(cluster)
 
-    threading.Thread(target=roll_out, daemon=True).start()
+    kubelet = threading.Thread(target=roll_out, daemon=True)
+    kubelet.start()
     upgrade = cluster.hanse("install", "--image-tag", NEXT_BUILD)
     assert f"hanse join --image-tag {NEXT_BUILD} --apply" in upgrade.stderr
+    kubelet.join()
 
 
 BUILD, NEXT_BUILD = (f"{VERSION}-{digit * 12}-amd64" for digit in "12")

@@ -11,7 +11,7 @@ import pytest
 from coordinator.aggregator.recording import spans, tracing
 from coordinator.telemetry import trace_ids
 from federation.models import round_history
-from tests.fakes import controlplane, otlp
+from tests.fakes import otlp, ports
 
 STARTED = 1_766_000_000.0
 ZURICH = round_history.Reply(
@@ -70,7 +70,7 @@ def test_a_collector_receives_one_trace_for_each_round(monkeypatch: pytest.Monke
 @pytest.mark.parametrize("protocol", ["grpc", "http/protobuf"])
 def test_a_collector_that_is_down_changes_no_model(protocol: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The exporters draw random numbers after a failure, and apps choose clients with Python's generator."""
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_ENDPOINT", f"http://127.0.0.1:{port}")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_PROTOCOL", protocol)
     before = random.getstate()

@@ -22,7 +22,7 @@ from hanse.installation.distribution import images, source
 from hanse.installation.distribution.images import archive
 from hanse.simulation.lab import programs
 from tests.cluster import labs
-from tests.fakes import controlplane, fast_yaml, helm
+from tests.fakes import fast_yaml, helm, ports
 from tools import conda, releasing
 from tools.releasing import ROOT, run
 
@@ -141,7 +141,7 @@ def registry(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     crane, _, _ = conda.program("crane"), conda.program("cosign"), helm.program()
     assert crane, "install crane or micromamba"
     images.build(["client"], print)  # may download packages
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     address = f"127.0.0.1:{port}"
     for name in ("HTTPS_PROXY", "HTTP_PROXY", "TUF_MIRROR"):
         monkeypatch.setenv(name, f"http://{address}")

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.fakes import controlplane
+from tests.fakes import ports
 from tests.process import running
 from tests.unit.manifests import monitoring_files
 
@@ -34,7 +34,7 @@ def scrape(port: int) -> Scrape:
 
 
 def scrapes_by_round(place: Path, edges: int) -> dict[int, Scrape]:
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     settings = ("--set", "spec.clusters.minimum=2", "--set", "spec.app.runConfig.num-server-rounds=5000")
     hospitals = running.ROOT / "simulations" / "hospitals"
     run = running.Run(place, "simulate", hospitals, "--edges", edges, "--metrics-port", port, *settings)

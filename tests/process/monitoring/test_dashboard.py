@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.fakes import controlplane, waiting
+from tests.fakes import ports, waiting
 from tests.process import running
 from tests.unit.manifests import monitoring_files
 from tools import debian
@@ -40,7 +40,7 @@ def series(address: str, expression: str) -> list[object]:
 
 def test_each_panel_has_data(tmp_path: Path) -> None:
     """Four hospitals train, and no panel of the dashboard is empty."""
-    metrics_port, own_port = controlplane.free_ports(2)
+    metrics_port, own_port = ports.reserve(), ports.reserve()
     targets = [{"targets": [f"127.0.0.1:{metrics_port}"]}]
     jobs = [{"job_name": "hanse", "scrape_interval": "1s", "static_configs": targets}]
     (tmp_path / "prometheus.yml").write_text(yaml.safe_dump({"scrape_configs": jobs}))

@@ -18,7 +18,7 @@ import pytest
 import hanse
 from coordinator.tracker import export, mlflow_client
 from federation.models import round_history
-from tests.fakes import controlplane, finished_runs, stored_models
+from tests.fakes import finished_runs, ports, stored_models
 from tests.fakes import mlflow as mlflow_fakes
 from tests.process import federations, running
 
@@ -95,7 +95,7 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
         output = "MLflow is not installed: python3 tools/environment.py .venv-mlflow-server mlflow-server"
         pytest.fail(output) if os.environ.get("CI") else pytest.skip(output)
     place = tmp_path_factory.mktemp("mlflow")
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     stored = (
         "--backend-store-uri",
         f"sqlite:///{place}/mlflow.db",

@@ -14,7 +14,7 @@ import aiohttp
 import pytest
 from aiohttp import abc
 
-from tests.fakes import controlplane, stored_models
+from tests.fakes import ports, stored_models
 from tests.process import running
 
 pytestmark = [pytest.mark.process, pytest.mark.asyncio, pytest.mark.slow]
@@ -112,19 +112,19 @@ async def test_no_request_fails_while_the_model_is_exchanged(tmp_path: Path) -> 
     """
     first = stored_models.of_hospitals(tmp_path / "20")
     second = stored_models.of_hospitals(tmp_path / "21", version=21, bias=1.0)
-    ports = controlplane.free_ports(2)
+    older_port, newer_port = ports.reserve(), ports.reserve()
     endpoints = Endpoints()
     load = Load(endpoints)
-    async with server(first, ports[0], tmp_path / "a") as older:
-        endpoints.ports = [ports[0]]
+    async with server(first, older_port, tmp_path / "a") as older:
+        endpoints.ports = [older_port]
         async with asyncio.TaskGroup() as group:
             clients = [group.create_task(load.send()) for _ in range(CLIENTS)]
             await load.until("20", 50 * CLIENTS)
-            async with server(second, ports[1], tmp_path / "b"):
-                endpoints.ports = ports
+            async with server(second, newer_port, tmp_path / "b"):
+                endpoints.ports = [older_port, newer_port]
                 older.terminate()
                 await load.until("20", 1)  # it still answers, also on connections that are made now
-                endpoints.ports = [ports[1]]
+                endpoints.ports = [newer_port]
                 await load.until("21", 50 * CLIENTS)
                 older.terminate()  # the drain is over
                 assert await older.wait() == 0
@@ -138,7 +138,7 @@ async def test_a_model_that_cannot_be_served_leaves_one_sentence(tmp_path: Path)
     """A ModelService's status shows it."""
     bare = stored_models.of_hospitals(tmp_path / "20")
     (bare / "app.fab").unlink()
-    async with server(bare, controlplane.free_ports(1)[0], tmp_path / "words") as process:
+    async with server(bare, ports.reserve(), tmp_path / "words") as process:
         assert await process.wait() == 1
     assert (
         tmp_path / "words"

@@ -14,7 +14,7 @@ import pytest
 from safetensors import numpy as safetensors
 
 from federation.system import forkserver
-from tests.fakes import controlplane
+from tests.fakes import ports
 from tests.process import counting, federations, patient, running
 
 pytestmark = [pytest.mark.process, pytest.mark.slow]
@@ -77,7 +77,7 @@ def test_more_edges_and_a_setting(tmp_path: Path) -> None:
 
 def test_metrics_are_served_while_a_simulation_runs(tmp_path: Path) -> None:
     """Of the model and of each cluster's last round. The first round is over when a cluster hangs."""
-    (port,) = controlplane.free_ports(1)
+    port = ports.reserve()
     scenario = federations.SimulationFiles(federations.honest(2) | {"edge-2": HANGS}, _spec()).write(
         tmp_path / "scenario"
     )

@@ -5,7 +5,7 @@ import pathlib
 import socket
 
 from edge_agent.agent.platforms import readiness
-from tests.fakes import controlplane, waiting
+from tests.fakes import ports, waiting
 
 
 def is_listening(port: int) -> bool:
@@ -14,7 +14,7 @@ def is_listening(port: int) -> bool:
 
 
 async def test_port_and_file_follow_the_session(tmp_path: pathlib.Path) -> None:
-    (port,), path = controlplane.free_ports(1), tmp_path / "session-open"
+    port, path = ports.reserve(), tmp_path / "session-open"
     path.touch()
     ready = readiness.Readiness(path, port)
     running = asyncio.create_task(ready.run())
