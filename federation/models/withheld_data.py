@@ -15,20 +15,30 @@ HIDDEN_CELLS: Final = (
     "count as missing or as the usual value, because they would show too few persons, or because the owner "
     "keeps the column."
 )
-_PROTECTION: Final = re.compile(
-    rf"At (\S+), (?:{re.escape(DROPPED_ROWS)}|some cells of (.+) {re.escape(HIDDEN_CELLS)})"
+HIDDEN_COLUMNS: Final = (
+    "count as missing, because too few persons have a value or share a category, or because the owner keeps "
+    "the column."
 )
+AVERAGED_LABELS: Final = (
+    "some training labels are replaced with their mean, because a sum would otherwise show too few persons."
+)
+_BRIEF_FORMS: Final = {
+    f"all cells of .+ {re.escape(HIDDEN_COLUMNS)}": "a whole column counts as missing",
+    f"some cells of .+ {re.escape(HIDDEN_CELLS)}": "some cells count as missing or as the usual value",
+    re.escape(AVERAGED_LABELS): "some labels are averaged",
+    re.escape(DROPPED_ROWS): "a few rows are left out",
+}
 
 
 def merge_warnings(warnings: Sequence[str]) -> list[str]:
     """Return the warnings with one sentence for all that say which cells and rows an edge has withheld."""
-    matches = [match for warning in warnings if (match := _PROTECTION.fullmatch(warning))]
-    if len(matches) < 2:
+    changes, merged = [], []
+    for pattern, brief_form in _BRIEF_FORMS.items():
+        matches = [match for warning in warnings if (match := re.fullmatch(rf"At (\S+), {pattern}", warning))]
+        if matches:
+            changes.append(f"{brief_form} at {sentences.listed([match[1] for match in matches], 4)}")
+            merged += [match[0] for match in matches]
+    if len(merged) < 2:
         return list(warnings)
-    changes = []
-    if hiding := [match[1] for match in matches if match[2]]:
-        changes.append(f"some cells count as missing or as the usual value at {sentences.listed(hiding, 4)}")
-    if dropping := [match[1] for match in matches if not match[2]]:
-        changes.append(f"a few rows are left out at {sentences.listed(dropping, 4)}")
-    others = [warning for warning in warnings if not _PROTECTION.fullmatch(warning)]
+    others = [warning for warning in warnings if warning not in merged]
     return [*others, f"To protect persons, {', and '.join(changes)}. The report has the details."]
