@@ -13,6 +13,7 @@ The check counts persons, and applies three rules after the hub's settings have 
     headers     the names and units of a file, which may be a patient's row
     errors      the mod that declares the templates' records
     blending    the numbers of a column that may enter a sum
+    lone_values the numbers that are one person's in a group; `averaging` hides them
     training    the rows from which a template computes its model and its metrics
     images      the same for images
     studies     a study's columns, levels and models; `study_plans` compares its models

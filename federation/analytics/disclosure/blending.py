@@ -1,7 +1,7 @@
 """Decides which numbers of a column may enter a sum, for a summary and for a training alike. Pure.
 
-An input that would expose a few persons gets the column's usual value. A label is never changed, so the edge
-stays out instead.
+An input that would expose a few persons gets the column's usual value. For such a label, the edge stays out
+instead.
 """
 
 from __future__ import annotations

@@ -86,11 +86,12 @@ class Refusal(Exception):
     """A site refuses a model.
 
     reason: a Reason. subject: the factor, term or condition.
+    grouping: for a lone value of the subject, the term that defines its group. The group itself is not named.
     """
 
-    def __init__(self, reason: str, subject: str, remedies: Remedy = Remedy.NONE) -> None:
+    def __init__(self, reason: str, subject: str, remedies: Remedy = Remedy.NONE, grouping: str = "") -> None:
         super().__init__(reason, subject)
-        self.reason, self.subject, self.remedies = Reason(reason), subject, remedies
+        self.reason, self.subject, self.remedies, self.grouping = Reason(reason), subject, remedies, grouping
 
 
 @dataclasses.dataclass(frozen=True)
@@ -142,6 +143,16 @@ class Term:
     def combinations(self) -> Indices:
         """For each row, a number for the combination of its levels."""
         return np.ravel_multi_index(tuple(self.codes), [int(codes.max()) + 1 for codes in self.codes])
+
+    def list_groups(self, persons: Persons) -> list[Flags]:
+        """Return each set of rows whose sums the hub gets from the products with this term."""
+        categories = [*self.codes, self.combinations] if len(self.codes) > 1 else self.codes
+        groups = [group for places in categories for group in lone_values.group_by_category(places)]
+        if self.has_numbers:
+            groups += [
+                group for column in self.values.T for group in lone_values.group_by_number(column, persons)
+            ]
+        return groups
 
     def with_implied_levels(self) -> Term:
         """Return a column of 0 and 1 as the category that it is, and any other term unchanged."""
@@ -235,7 +246,7 @@ class Check:
         if is_hidden:
             refusal = self._judge_terms(checked_under_masks)
         else:
-            refusal = self._judge_terms(all_terms) or self._judge_products(outcome, terms)
+            refusal = self._judge_terms(all_terms) or self._judge_products([outcome, *terms])
         if refusal is None:
             return
         if (self.is_pooled or self._could_pool) and self._judge_terms(checked_under_masks) is None:
@@ -316,17 +327,24 @@ class Check:
             culprit = terms[count - 1]
         return None if culprit is None else Refusal(Reason.APART, culprit.label)
 
-    def _judge_products(self, outcome: Term, terms: Sequence[Term]) -> Refusal | None:
-        """Name the first term with which a sum over a group is one person's value; see `lone_values`."""
-        culprit = None
-        for count in range(len(terms), 0, -1):
-            if not _has_lone_value([outcome, *terms[:count]], self.table.persons):
-                break
-            culprit = terms[count - 1]
-        if culprit is None:
+    def _judge_products(self, terms: Sequence[Term]) -> Refusal | None:
+        """Name the first number whose sum over a group is one person's value; see `lone_values`."""
+        persons = self.table.persons
+        suspects = [
+            suspect
+            for term in terms
+            if term.has_numbers
+            for column in term.values.T
+            for suspect in lone_values.list_suspects(term.label, column, persons)
+        ]
+        groups = [(term, group) for term in terms for group in term.list_groups(persons)]
+        lone = next(lone_values.find(suspects, [group for _, group in groups], persons), None)
+        if lone is None:
             return None
-        categories = [name for term in terms if not term.has_numbers for name in term.columns]
-        return Refusal(Reason.APART, culprit.label, self.find_merging(categories))
+        suspect, place, _ = lone
+        grouping, _ = groups[place]
+        merging = Remedy.NONE if grouping.has_numbers else self.find_merging(grouping.columns)
+        return Refusal(Reason.APART, suspect.name, merging, grouping.label)
 
     def _find_remedies_for_dominance(self, term: Term) -> Remedy:
         """Try the logarithm of a column, and its rows without the dominant ones."""
@@ -339,15 +357,6 @@ class Check:
         if np.ptp(numbers[is_usual]) and not persons[is_usual].find_dominant(numbers[is_usual]).any():
             remedies |= Remedy.MISSING_CODES
         return remedies
-
-
-def _has_lone_value(terms: Sequence[Term], persons: Persons) -> bool:
-    columns = [column for term in terms if term.has_numbers for column in term.values.T]
-    categories = [codes for term in terms for codes in term.codes]
-    categories += [term.combinations for term in terms if len(term.codes) > 1]
-    numbers = {str(place): column for place, column in enumerate(columns)}
-    groups = lone_values.list_groups(categories, columns)
-    return persons.minimum > 1 and bool(lone_values.find_in_groups(numbers, groups, persons))
 
 
 class RowSets:

@@ -4,7 +4,7 @@ An edge does not refuse a training for a rare input. It replaces the cell or lea
 
     a category of too few persons                     counts as a missing value
     missing values of too few, or an extreme number   get the column's usual value at this edge
-    the only person's number in a group               becomes a common one, if sums of products leave
+    the only person's number in a group               is averaged with others, if sums of products leave
     too few persons whom the inputs set apart         the rows are left out, if sums of products leave
 
 No row is ever chosen by its label. An edge that dropped its few deaths would train on survivors, and the
@@ -30,20 +30,22 @@ import numpy as np
 import numpy.typing as npt
 
 from federation.analytics import reading
-from federation.analytics.disclosure import blending, lone_values
+from federation.analytics.disclosure import averaging, blending
 from federation.analytics.disclosure.blending import GAP, StaysOut
 from federation.analytics.disclosure.blending import Cause as Cause  # the templates use it from here
 from federation.analytics.disclosure.limits import Withheld
 from federation.analytics.disclosure.persons import Persons, find_varying
-from federation.analytics.reader.cells import Column, Flags, Floats, Indices
+from federation.analytics.reader.cells import Flags, Floats, Indices
 from federation.analytics.settings import Settings
 from federation.analytics.training import findings, model_check, model_metrics, newton, splits
 from federation.analytics.training.schema import Schema
 
 METRIC: Final = "hanse.withheld."
 """Begins the name of a metric for each flag of `Division.withheld`. Masks let no list leave."""
-DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY, LACKS_TIMES, HAS_SMALL_FOLD = 1, 2, 4, 8, 16
+DROPS_ROWS, STAYS_OUT, HOLDS_OUT_NOBODY, LACKS_TIMES, HAS_SMALL_FOLD, AVERAGES_LABELS = 1, 2, 4, 8, 16, 32
 """The first of these flags is their sum. STAYS_OUT is never added to another."""
+CHANGES_CELLS, HIDES_COLUMN = 1, 2
+"""The flag of an input is one of these, or 0."""
 
 _MOST_SET_APART: Final = 0.25
 """Without a larger share of its rows, an edge would train on a selection and not on its data."""
@@ -80,7 +82,7 @@ class Division:
 
     clusters: for each held-out row, the number of its person, or of its copies.
 
-    withheld: a flag about the rows, and for each input 1 if values are replaced; or STAYS_OUT and its Cause.
+    withheld: a flag about the rows, and one for each input; or STAYS_OUT and its Cause.
     refusal: why the edge uses no row; empty if it does.
     blocks: for each held-out row, the number of its block of time; None without the setting `time`.
     """
@@ -150,7 +152,7 @@ class _Divider:
         """Divide the rows, or raise StaysOut."""
         schema, settings = self.schema, self.settings
         self._check_labels(table)
-        changed = table.kept & {*schema.inputs}
+        changed = dict.fromkeys(table.kept & {*schema.inputs}, HIDES_COLUMN)
         original, table = table, _blend(table, schema, changed)
         names = [schema.label, *schema.inputs]
         if schema.split:
@@ -174,12 +176,13 @@ class _Divider:
         # To hold out fewer of one class would choose rows by their label. So the edge holds out nobody.
         if self._needs_all_rows(table):
             split = _hold_out_nobody(split)
+        changed_in_all_rows = dict(changed)
         try:
             training = self._choose_training(table, split.training, changed)
         except StaysOut:
             if not len(split.held_out):
                 raise
-            split = _hold_out_nobody(split)
+            split, changed = _hold_out_nobody(split), changed_in_all_rows
             training = self._choose_training(table, split.training, changed)
 
         about_rows = DROPS_ROWS if len(training.targets) < len(split.training) else 0
@@ -187,9 +190,11 @@ class _Divider:
             about_rows += HAS_SMALL_FOLD
         elif table.limits.is_active and not len(split.held_out):
             about_rows += HOLDS_OUT_NOBODY
+        if schema.label in changed:
+            about_rows += AVERAGES_LABELS
         if table.lacks_times:
             about_rows += LACKS_TIMES
-        flags = [about_rows, *(int(name in changed) for name in schema.inputs)]
+        flags = [about_rows, *(changed.get(name, 0) for name in schema.inputs)]
         blocks = None if starts is None else splits.assign_blocks(starts[split.held_out])
         held_out = self.to_examples(table.rows(split.held_out))
         return Division(training, held_out, split.persons, flags, blocks=blocks)
@@ -233,7 +238,7 @@ class _Divider:
         if is_rare.any() and self._shows_classes(table):
             raise StaysOut(table, Cause.RARE_CLASS)
 
-    def _choose_training(self, table: reading.Table, rows: Indices, changed: set[str]) -> Examples:
+    def _choose_training(self, table: reading.Table, rows: Indices, changed: dict[str, int]) -> Examples:
         """Return these rows, without those that their inputs set apart. Raises: StaysOut."""
         least_rows = (1 - _MOST_SET_APART) * len(rows)
         while True:
@@ -255,25 +260,14 @@ class _Divider:
             raise StaysOut(table, Cause.SET_APART)
         return examples
 
-    def _blend_training(self, table: reading.Table, changed: set[str]) -> reading.Table:
-        """Return these rows without rare cells and lone values. Hiding one value can expose another."""
+    def _blend_training(self, table: reading.Table, changed: dict[str, int]) -> reading.Table:
+        """Return these rows without rare cells and lone values."""
         table = _blend(table, self.schema, changed)
-        was_hidden = dict.fromkeys(self.schema.inputs, np.zeros(len(table), np.bool_))
-        while self.sends_products and (
-            lone := lone_values.find(table, self.schema, shows_classes=self._shows_classes(table))
-        ):
-            hidden = {}
-            for name, values in lone.items():
-                if (values.rows & was_hidden[name]).any():  # no value of these rows satisfies all rules
-                    hidden[name] = Column.of_gaps(len(table))
-                else:
-                    hidden[name] = values.hide(table[name], self.schema.numbers_in(table, name))
-                was_hidden[name] = was_hidden[name] | values.rows
-            changed.update(hidden)
-            table = _blend(
-                dataclasses.replace(table, columns={**table.columns, **hidden}), self.schema, changed
-            )
-        return table
+        if not self.sends_products:
+            return table
+        averaged = averaging.hide_lone_values(table, self.schema, shows_classes=self._shows_classes(table))
+        changed.update(dict.fromkeys(averaged, CHANGES_CELLS))
+        return dataclasses.replace(table, columns={**table.columns, **averaged})
 
     def _labels_set_apart(self, table: reading.Table, examples: Examples) -> bool:
         """Whether the inputs give the label of all persons but a few."""
@@ -296,8 +290,8 @@ def _blend_categories(places: Indices, persons: Persons) -> Indices:
     return sources
 
 
-def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.Table:
-    """Return a table whose inputs set no few persons apart. changed: gets the names of changed columns."""
+def _blend(table: reading.Table, schema: Schema, changed: dict[str, int]) -> reading.Table:
+    """Return a table whose inputs set no few persons apart. changed: gets each changed column's flag."""
     columns = dict(table.columns)
     checked_names = schema.inputs if table.limits.is_active else ()
     for name in checked_names:
@@ -313,7 +307,7 @@ def _blend(table: reading.Table, schema: Schema, changed: set[str]) -> reading.T
         unchanged_sources = np.where(is_gap, GAP, np.arange(len(table)))
         if (sources != unchanged_sources).any():
             columns[name] = column[sources].with_value(sources == GAP, None)
-            changed.add(name)
+            changed[name] = HIDES_COLUMN if (sources == GAP).all() else CHANGES_CELLS
     return dataclasses.replace(table, columns=columns)
 
 

@@ -226,9 +226,14 @@ def describe_withheld(schema: Schema, flags: Sequence[Any]) -> Iterator[str]:
             "The metrics are without this edge. Lower folds, or for a rare class try "
             "`hanse simulate --masks`."
         )
+    if flags[0] & training.AVERAGES_LABELS:
+        yield withheld_data.AVERAGED_LABELS
     if flags[0] & training.LACKS_TIMES:
         yield "rows without a time are left out, because they could be later than the held-out ones."
-    if names := [name for name, flag in zip(schema.inputs, flags[1:], strict=False) if flag]:
+    input_flags = list(zip(schema.inputs, flags[1:], strict=False))
+    if names := [name for name, flag in input_flags if flag == training.HIDES_COLUMN]:
+        yield f"all cells of {sentences.listed(names)} {withheld_data.HIDDEN_COLUMNS}"
+    if names := [name for name, flag in input_flags if flag not in (0, training.HIDES_COLUMN)]:
         yield f"some cells of {sentences.listed(names)} {withheld_data.HIDDEN_CELLS}"
 
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import collections
+import datetime as dt
 import itertools
-import statistics
 from pathlib import Path
 
 import numpy as np
@@ -12,10 +13,14 @@ import pytest
 from federation.analytics import reading
 from federation.analytics.disclosure import studies, training
 from federation.analytics.settings import Settings
+from federation.analytics.training import usage
 from federation.analytics.training.schema import Schema
 
 SECRET = 77.25
 NUMBERS = ("troponin", "other")
+SCHEMA = Schema(
+    label="y", classes=["0", "1"], numbers=dict.fromkeys(NUMBERS, (0, 1)), texts={"hiv": ["yes", "no"]}
+)
 
 
 def read(
@@ -38,9 +43,7 @@ def divide(
     """rows: the patient, hiv, troponin, another number and the label. Nobody is held out."""
     lines = ["patient_id,hiv,troponin,other,y", *(",".join(map(str, row)) for row in rows)]
     table, settings = read(directory, lines, node_config, **{"validation-fraction": 0.99})
-    numbers, texts = dict.fromkeys(NUMBERS, (0, 1)), {"hiv": ["yes", "no"]}
-    schema = Schema(label="y", classes=["0", "1"], numbers=numbers, texts=texts)
-    return training.divide(table, schema, settings, 0, to_features, sends_products=sends_products)
+    return training.divide(table, SCHEMA, settings, 0, to_features, sends_products=sends_products)
 
 
 def list_patients(group: str, measured: int = 1, visits: int = 1) -> list[tuple]:
@@ -59,35 +62,116 @@ def list_patients(group: str, measured: int = 1, visits: int = 1) -> list[tuple]
     return rows
 
 
-def count_values(division: training.Division) -> int:
-    return int(np.count_nonzero(division.training.features[:, 0]))
+def find_changes(directory: Path, rows: list[tuple], place: int = 2) -> tuple[list[float], list[float]]:
+    """Return the numbers of a column that the edge has taken out, and those that it has put in."""
+    features = divide(directory, rows).training.features
+    before = collections.Counter(row[place] or 0 for row in rows)
+    after = collections.Counter(features[:, place - 2].tolist())
+    assert after.total() == len(rows)
+    return list((before - after).elements()), list((after - before).elements())
+
+
+def assert_averaged(changes: tuple[list[float], list[float]], secret: float = SECRET, count: int = 5) -> None:
+    removed, added = changes
+    assert secret in removed
+    assert added == pytest.approx([sum(removed) / count] * count)
 
 
 @pytest.mark.promise("The linear template hides a number that only one person in a group has")
 @pytest.mark.parametrize("visits", [1, 3])
-@pytest.mark.parametrize("group", ["category", "two numbers", "missing"])
-def test_the_only_value_in_a_group_counts_as_missing(tmp_path: Path, group: str, visits: int) -> None:
-    division = divide(tmp_path, list_patients(group, visits=visits))
-
-    features = division.training.features
-    assert SECRET not in features
-    assert (len(features), count_values(division)) == (80 * visits, 40 * visits)
-    assert division.withheld[1:] == [1, 0, 0]
-
-
-@pytest.mark.parametrize("background", ["", 0])
-def test_the_only_value_in_a_class_becomes_the_median_and_all_others_stay(
-    tmp_path: Path, background: object
+@pytest.mark.parametrize("background", ["", 0, 0.5, 150])
+@pytest.mark.parametrize("group", ["category", "two numbers", "missing", "class"])
+def test_the_only_exception_in_a_group_is_averaged_with_four_others(
+    tmp_path: Path, group: str, background: object, visits: int
 ) -> None:
-    rows = list_measured_patients("class", background, secret=130.25)
-    others = [row[2] for row in rows[1:] if row[2]]
+    rows = list_measured_patients(group, background) * visits
 
-    division = divide(tmp_path, rows)
+    removed, added = find_changes(tmp_path, rows)
 
-    troponins, labels = division.training.features[:, 0], division.training.targets
-    assert troponins[labels == 1].sum() == statistics.median_low([*others, 130.25])
-    assert sorted(troponins[(labels == 0) & (troponins > 0)]) == sorted(others)
-    assert (len(labels), division.withheld[1:]) == (80, [1, 0, 0])
+    assert_averaged((removed, added), count=visits + 4)
+    assert removed.count(SECRET) == visits and background not in removed
+    assert divide(tmp_path, rows).withheld[1:] == [training.CHANGES_CELLS, 0, 0]
+
+
+def test_a_lone_value_that_is_the_columns_median_does_not_stay(tmp_path: Path) -> None:
+    troponins = [row[2] for row in list_patients("class")[1:] if row[2]]
+    median = sum(sorted(troponins)[19:21]) / 2 + 0.125
+    assert_averaged(find_changes(tmp_path, list_measured_patients("class", "", median)), median)
+
+
+def list_two_doses(shared: int) -> list[tuple]:
+    """Return 90 patients. A third have each dose, and the first `shared` ones have both."""
+    rows = []
+    for number in range(90):
+        first, second = (40.25 + number) * (number % 3 == 1), (20.5 + number) * (number % 3 == 2)
+        if number < shared:
+            first, second = SECRET + 100 + number, 61.75 + number
+        rows.append((f"P{number}", "yes" if number // 6 % 2 else "no", first, second, number // 3 % 2))
+    return rows
+
+
+def test_the_only_patient_with_two_measurements_has_both_averaged(tmp_path: Path) -> None:
+    assert_averaged(find_changes(tmp_path, list_two_doses(shared=1)), SECRET + 100)
+    assert_averaged(find_changes(tmp_path, list_two_doses(shared=1), place=3), 61.75)
+    assert divide(tmp_path, list_two_doses(shared=2)).withheld[1:] == [0, 0, 0]
+
+
+def test_a_site_refuses_the_only_patient_with_two_measurements(tmp_path: Path) -> None:
+    refusal = judge_study(tmp_path, list_two_doses(shared=1), {})
+    assert (refusal.subject, refusal.grouping) == ("other", "troponin")
+    assert judge_study(tmp_path, list_two_doses(shared=2), {}) is None
+
+
+def list_patients_of_one_class() -> list[tuple]:
+    """Return the patients, of whom the first and half of those without a troponin are in class 1."""
+    return [
+        (*row[:4], int(row[2] == SECRET or (row[2] == "" and row[4]))) for row in list_patients("category")
+    ]
+
+
+def test_a_value_next_to_an_averaged_one_is_averaged_too(tmp_path: Path) -> None:
+    """The first patient is alone among those with HIV, and in the class only the last has a value too."""
+    rows = [*list_patients_of_one_class(), ("P", "no", 91.125, 50, 1)]
+    removed, _ = find_changes(tmp_path, rows)
+    assert {SECRET, 91.125} <= set(removed)
+
+
+def test_a_lone_label_and_a_lone_date_are_averaged(tmp_path: Path) -> None:
+    """Of 20 patients with HIV, only the first has hours in intensive care, and a date for them."""
+    hours = [SECRET, *[0] * 29, *(40.5 + number for number in range(30))]
+    days = [dt.date(2020, 1, 1) + dt.timedelta(int(hour)) if hour else "" for hour in hours]
+    lines = [f"{'yes' if row < 20 else 'no'},{days[row]},{hours[row]}" for row in range(60)]
+    table, settings = read(tmp_path, ["hiv,day,hours", *lines], **{"validation-fraction": 0.99})
+    schema = Schema(label="hours", target=(0, 1), dates={"day": (0, 1)}, texts={"hiv": ["yes", "no"]})
+
+    def to_days(side: reading.Table, _: Schema) -> np.ndarray:
+        return np.column_stack([np.nan_to_num(schema.numbers_in(side, "day")), side["hiv"].equals("yes")])
+
+    division = training.divide(table, schema, settings, 0, to_days, sends_products=True)
+
+    examples, first_day = division.training, (days[0] - dt.date(1970, 1, 1)).days
+    has_hiv = examples.features[:, 1] == 1
+    for values, secret in ((examples.targets, SECRET), (examples.features[:, 0], first_day)):
+        assert values[has_hiv].sum() != secret
+        assert np.count_nonzero(values == values[has_hiv].sum()) >= 5
+    assert examples.targets.sum() + division.held_out.targets.sum() == pytest.approx(sum(hours))
+    assert "training labels are replaced" in " ".join(usage.describe_withheld(schema, division.withheld))
+
+
+@pytest.mark.parametrize(
+    ("measured", "start"), [(3, "all cells of troponin"), (41, "some cells of troponin")]
+)
+def test_the_warning_says_whether_the_whole_column_is_hidden(
+    tmp_path: Path, measured: int, start: str
+) -> None:
+    rows = list_patients("category")
+    patients = [row[0] for row in rows if row[2]][:measured]
+    division = divide(tmp_path, [(*row[:2], row[2] if row[0] in patients else "", *row[3:]) for row in rows])
+
+    _, warning = usage.describe_withheld(SCHEMA, division.withheld)
+
+    assert warning.startswith(start)
+    assert division.training.features[:, 0].any() == start.startswith("some")
 
 
 @pytest.mark.parametrize(
@@ -97,8 +181,8 @@ def test_the_only_value_in_a_class_becomes_the_median_and_all_others_stay(
 def test_other_values_stay(tmp_path: Path, measured: int, node_config: dict, sends_products: bool) -> None:
     rows = list_patients("category", measured)
     division = divide(tmp_path, rows, node_config, sends_products=sends_products)
-    features = np.vstack([division.training.features, division.held_out.features])
-    assert np.count_nonzero(features[:, 0]) == 40 + measured
+    assert SECRET in np.vstack([division.training.features, division.held_out.features])
+    assert division.withheld[1:] == [0, 0, 0]
 
 
 @pytest.mark.parametrize("seed", range(20))
@@ -108,29 +192,23 @@ def test_no_product_with_a_flag_has_one_value_in_a_sparse_table(tmp_path: Path, 
         (
             f"P{number}",
             "yes" if draw.random() < 0.2 else "no",
-            *(draw.integers(40, 120) if draw.random() < 0.25 else "" for _ in NUMBERS),
+            *(draw.uniform(40, 120) if draw.random() < 0.25 else "" for _ in NUMBERS),
             number % 2,
         )
         for number in range(60)
     ]
     examples = divide(tmp_path, rows).training
 
-    for values, flag in itertools.product(
-        examples.features[:, :2].T, examples.features[:, 2:].T.astype(bool)
-    ):
-        assert 1 not in (np.count_nonzero(values[flag]), np.count_nonzero(values[~flag]))
-    for values in examples.features[:, :2].T:
-        assert_only_the_median_stands_alone(examples, values)
+    flags = [*examples.features[:, 2:].T.astype(bool), examples.targets == 1]
+    for values, flag in itertools.product(examples.features[:, :2].T, flags):
+        own_values = without_the_mean(examples, values)
+        assert 1 not in (np.count_nonzero(own_values[flag]), np.count_nonzero(own_values[~flag]))
 
 
-def assert_only_the_median_stands_alone(examples: training.Examples, values: np.ndarray) -> None:
-    """The sum of a class in which one person has values must say nothing about that person."""
-    persons = examples.persons.keys
-    first_values = dict(zip(persons[values > 0][::-1], values[values > 0][::-1], strict=True))
-    for label in (0, 1):
-        cell = (examples.targets == label) & (values > 0)
-        if len(set(persons[cell])) == 1:
-            assert set(values[cell]) == {statistics.median_low(first_values.values())}
+def without_the_mean(examples: training.Examples, values: np.ndarray) -> np.ndarray:
+    """Return 0 for a value that five people share, because the hub can subtract it from a sum."""
+    keys = examples.persons.keys
+    return np.array([value * (len(set(keys[values == value])) < 5) for value in values])
 
 
 def list_measured_patients(group: str, background: float, secret: float = SECRET) -> list[tuple]:
@@ -139,40 +217,31 @@ def list_measured_patients(group: str, background: float, secret: float = SECRET
     return [(*rows[0][:2], secret, *rows[0][3:]), *rows[1:]]
 
 
-@pytest.mark.parametrize("background", [0, 0.5, 150])
-@pytest.mark.parametrize("group", ["category", "two numbers", "missing"])
-def test_the_only_exception_in_a_group_gets_the_value_of_the_others(
-    tmp_path: Path, group: str, background: float
-) -> None:
-    rows = list_measured_patients(group, background)
-
-    division = divide(tmp_path, rows)
-
-    expected = [background, *(row[2] for row in rows[1:])]
-    assert sorted(division.training.features[:, 0]) == sorted(expected)
-    assert division.withheld[1:] == [1, 0, 0]
-
-
 @pytest.mark.parametrize(("secret", "stays"), [(1, True), (4, True), (5, False), (3.5, False)])
 def test_a_sum_like_a_small_count_stays(tmp_path: Path, secret: float, stays: bool) -> None:
     division = divide(tmp_path, list_measured_patients("category", 0, secret))
     assert (secret in division.training.features[:, 0]) == stays
 
 
-def test_a_value_that_would_stand_out_again_hides_the_column(tmp_path: Path) -> None:
-    """Two patients with HIV have 0. A third 0 would be a rare value that `values` has written."""
-    lines = ["hiv,troponin,other,y"]
-    for number in range(80):
-        troponin = [999, 0, 0, *[""] * 17][number] if number < 20 else number % 9 * 10 + 17.25
-        lines.append(f"{'yes' if number < 20 else 'no'},{troponin},{number * 7 % 61},{number % 2}")
+def test_averaging_leaves_no_written_value_with_too_few_people(tmp_path: Path) -> None:
+    """Five patients have the value that `values` has written, and the first is alone in the group."""
+    rows = list_measured_patients("category", "", secret=999)
+    rows[-4:] = [(*row[:2], 999, *row[3:]) for row in rows[-4:]]
+    lines = ["patient_id,hiv,troponin,other,y", *(",".join(map(str, row)) for row in rows)]
     config = {"validation-fraction": 0.99, "values": f"troponin: 999={SECRET}"}
     table, settings = read(tmp_path, lines, **config)
-    numbers, texts = dict.fromkeys(NUMBERS, (0, 1)), {"hiv": ["yes", "no"]}
-    schema = Schema(label="y", classes=["0", "1"], numbers=numbers, texts=texts)
 
-    division = training.divide(table, schema, settings, 0, to_features, sends_products=True)
+    division = training.divide(table, SCHEMA, settings, 0, to_features, sends_products=True)
 
-    assert (len(division.training.targets), count_values(division)) == (80, 0)
+    assert SECRET not in division.training.features
+
+
+def test_averaging_leaves_no_value_that_dominates_the_others(tmp_path: Path) -> None:
+    """The two extreme values hide each other, until the lone one is averaged."""
+    rows = list_measured_patients("category", "", secret=900.5)
+    rows[-1] = (*rows[-1][:2], 1900.5, *rows[-1][3:])
+    removed, _ = find_changes(tmp_path, rows)
+    assert {900.5, 1900.5} <= set(removed)
 
 
 def draw_sparse_patients(seed: int) -> list[tuple]:
@@ -180,7 +249,7 @@ def draw_sparse_patients(seed: int) -> list[tuple]:
     draw, rows = np.random.default_rng(seed), []
     for number in range(60):
         hiv, score = "yes" if draw.random() < 0.2 else "no", draw.choice(3, p=[0.7, 0.15, 0.15])
-        troponins = draw.integers(40, 120, 2) * (draw.random() < 0.25)
+        troponins = draw.uniform(40, 120, 2) * (draw.random() < 0.25)
         rows += [(f"P{number}", hiv, troponin, score, int(number < 12)) for troponin in troponins]
     return rows
 
@@ -207,8 +276,8 @@ def test_the_template_changes_a_table_with_zeros_only_if_a_sum_is_one_persons(
 
     examples = division.training
     troponins, *factors = examples.features.T
-    assert not has_product_of_one_person(examples.persons.keys, troponins, factors)
-    assert_only_the_median_stands_alone(examples, troponins)
+    own_troponins = without_the_mean(examples, troponins)
+    assert not has_product_of_one_person(examples.persons.keys, own_troponins, [*factors, examples.targets])
     assert division.withheld[1] == was_exposed
 
 
@@ -261,6 +330,7 @@ def test_a_site_advises_to_merge_the_level_with_the_only_dose(tmp_path: Path) ->
 
     with pytest.raises(studies.Refusal) as refused:
         check(["a", "b", "c"])
+    assert (refused.value.subject, refused.value.grouping) == ("dose", "arm")
     assert studies.Remedy.MERGING in refused.value.remedies
     check(["b", "c"], values="arm: a=b")
 
@@ -269,19 +339,20 @@ def list_troponins(directory: Path, rows: list[tuple]) -> list[float]:
     return sorted(divide(directory, rows).training.features[:, 0])
 
 
-def test_a_value_that_is_alone_in_its_category_and_its_class_costs_only_itself(tmp_path: Path) -> None:
-    rows = [(*row[:4], int(row[1] == "yes" or row[2] == "")) for row in list_patients("category")]
-    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] or 0 for row in rows[1:])])
+def test_a_value_that_is_alone_in_its_category_and_its_class_is_averaged_once(tmp_path: Path) -> None:
+    assert_averaged(find_changes(tmp_path, list_patients_of_one_class()))
 
 
-def test_a_class_with_a_lone_value_among_too_few_exceptions_loses_the_column(tmp_path: Path) -> None:
-    """The median of three exceptions would be one of three people's."""
+def test_a_class_with_a_lone_value_among_too_few_exceptions_is_averaged_with_backgrounds(
+    tmp_path: Path,
+) -> None:
+    """The mean of three exceptions would be that of too few people."""
     exceptions = {0: SECRET, 30: 70.5, 31: 80.5}
     rows = [
         (f"P{number}", "no", exceptions.get(number, 150 * (number >= 50)), number * 7 % 61, int(number < 20))
         for number in range(80)
     ]
-    assert set(list_troponins(tmp_path, rows)) == {0}
+    assert_averaged(find_changes(tmp_path, rows))
 
 
 @pytest.mark.parametrize("level", [0, 4])
@@ -290,7 +361,7 @@ def test_a_sum_over_all_but_one_end_of_a_score_hides_its_only_value(tmp_path: Pa
     rows = [("P", "no", SECRET, abs(level - 1), 0)]
     rows += [(f"A{number}", "no", 0, number % 5, number % 2) for number in range(50)]
     rows += [(f"B{number}", "no", 60.5 + number, level, number % 2) for number in range(30)]
-    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] for row in rows[1:])])
+    assert_averaged(find_changes(tmp_path, rows))
 
 
 def test_two_people_with_one_visit_each_are_not_one_person_with_two(tmp_path: Path) -> None:
@@ -323,7 +394,7 @@ def test_a_site_refuses_the_only_dose_in_a_cell_of_an_interaction(tmp_path: Path
     check.check_model(dose, [arm], [])
     with pytest.raises(studies.Refusal) as refused:
         check.check_model(dose, [both, arm], [])
-    assert refused.value.subject == "arm:sex"
+    assert (refused.value.subject, refused.value.grouping) == ("dose", "arm:sex")
 
 
 def test_zero_is_a_background_also_among_negative_values(tmp_path: Path) -> None:
@@ -332,7 +403,7 @@ def test_zero_is_a_background_also_among_negative_values(tmp_path: Path) -> None
         for row in list_measured_patients("category", 0)
     ]
     assert min(row[2] for row in rows) < 0
-    assert list_troponins(tmp_path, rows) == sorted([0, *(row[2] for row in rows[1:])])
+    assert_averaged(find_changes(tmp_path, rows))
 
 
 def test_masks_keep_the_only_value_in_a_class(tmp_path: Path) -> None:
