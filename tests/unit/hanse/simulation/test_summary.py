@@ -267,6 +267,14 @@ def test_what_many_edges_withhold_is_one_warning_and_displaces_no_other(tmp_path
     assert "At e0, some cells of area" in summarize_table(tmp_path, *use["warnings"], is_verbose=True)
 
 
+def test_the_brief_warning_tells_hidden_columns_and_averaged_labels_from_cells(tmp_path: Path) -> None:
+    use = {"warnings": []}
+    flags = {"e0": [0, training.HIDES_COLUMN], "e1": [training.AVERAGES_LABELS, 0]}
+    usage.warn_of_withholding(use, schema.Schema(label="rent", numbers={"area": (0, 1)}), flags)
+    brief = summarize_table(tmp_path, *use["warnings"])
+    assert "a whole column counts as missing at e0, and some labels are averaged at e1." in brief
+
+
 def test_a_brief_summary_says_how_to_query_an_edges_own_model(tmp_path: Path) -> None:
     assert "--edge" not in summarize_table(tmp_path)
     personal = {"metrics": {}, "clusters": {"ulm": {}}}
