@@ -261,26 +261,53 @@ def test_masks_lift_nothing_for_a_sum_that_may_be_one_sites(study, config: dict)
     assert result["error"].startswith("site sion refused")
 
 
-@pytest.mark.promise("Masks hide nothing in a cell to which only one site adds")
-def test_each_step_after_the_only_dose_in_an_arm_works(study) -> None:
+def with_one_dose_in_an_arm() -> dict[str, str]:
     """At Bern, only the first patient of the placebo arm has a dose."""
-    sites = changed(
-        arm=lambda t, n: np.where(n == 0, "placebo", t["arm"]),
-        x=lambda t, n: np.where((n % 3 == 0) & (n > 0) & (t["arm"] == "placebo"), 0, 40.25 + n % 50),
+    return changed(
+        arm=lambda t, n: np.array(["placebo", "low", "high"])[n // 6 % 3],
+        x=lambda t, n: np.where((n % 3 == 0) & (n > 0) & (n // 6 % 3 == 0), 0, 40.25 + n % 50),
     )
-    config = {"formula": "age ~ arm + x", "family": "gaussian"}
+
+
+@pytest.mark.promise("Masks hide nothing in a cell to which only one site adds")
+@pytest.mark.parametrize(
+    ("formula", "omitted", "formulas"),
+    [
+        ("age ~ arm + x", "x or arm", ["age ~ arm", "age ~ x"]),
+        pytest.param("x ~ arm + age", "arm", ["x ~ age"], marks=pytest.mark.full),
+    ],
+)
+def test_each_step_after_the_only_dose_in_an_arm_works(
+    study, formula: str, omitted: str, formulas: list
+) -> None:
+    sites = with_one_dose_in_an_arm()
+    config = {"formula": formula, "family": "gaussian"}
 
     refused = study(sites, **config)
 
-    assert refused["error"].startswith("site bern refused: x singles out a few persons")
-    assert re.search("--masks.*leave the term out.*minimumPersons.*leave-out", refused["error"])
+    assert refused["error"] == (
+        "site bern refused: a sum would reveal one person's x, because everyone else in a group that arm "
+        "defines has 0, or the same minimum or maximum; have the owners demand secure aggregation, as "
+        "`hanse simulate --masks` does; or merge levels of arm with values in training.yaml; or "
+        f"omit {omitted} from the formula; or ask the owner to lower spec.disclosure.minimumPersons to 1; or "
+        'go on with `leave-out: "bern"` in runConfig'
+    )
     assert not np.any(refused["sent"].get("moments", 0))
     masked, unlimited = (
         study(sites, node, **config) for node in ({"hanse.masked": True}, {"minimum-persons": 1})
     )
     assert masked["coefficients.csv"] == unlimited["coefficients.csv"]
-    assert "error" not in study(sites, **config | {"formula": "age ~ arm"})
-    assert "error" not in study(sites, **config | {"leave-out": "bern"})
+    omissions = [{"formula": shorter} for shorter in formulas]
+    for change in ({"values": "arm: low=placebo"}, {"leave-out": "bern"}, *omissions):
+        assert "coefficients.csv" in study(sites, **config | change), change
+
+
+@pytest.mark.full
+def test_an_additional_model_with_a_lone_value_is_complete_without_its_term(study) -> None:
+    sites, config = with_one_dose_in_an_arm(), {"formula": "age ~ arm", "family": "gaussian"}
+    withheld, complete = (study(sites, **config, models=f"a: age ~ {terms}") for terms in ("arm + x", "x"))
+    assert re.search("a is without bern.*reveal a person's value.*omit a term", withheld["data-use.json"])
+    assert "a is without" not in complete["data-use.json"]
 
 
 def test_the_term_site_would_show_a_sites_three_events_under_masks(study) -> None:

@@ -86,9 +86,13 @@ def explain_missing_model(
 
 def _explain_withholding(plan: plans.Plan, model: plans.Model) -> str:
     cause = (
-        "there, its rows or levels have too few persons, or differ from those of another model by too few."
+        "there, its rows or levels have too few persons, or differ from those of another model by too few, "
+        "or one of its sums would reveal a person's value."
     )
-    steps = "merge its levels, widen its condition, or ask the owner to lower spec.disclosure.minimumPersons."
+    steps = (
+        "merge its levels, omit a term, widen its condition, or ask the owner to lower "
+        "spec.disclosure.minimumPersons."
+    )
     if criterion := refusals.spell_completeness(plan, [model]):
         return f"{cause} If a few missing values cause that, add {criterion} to include. Otherwise {steps}"
     return f"{cause} {steps[0].upper()}{steps[1:]}"

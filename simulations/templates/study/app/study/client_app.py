@@ -10,7 +10,7 @@ from flwr.clientapp import ClientApp
 
 from federation.tables import exact_sums, plans, settings, summaries
 from federation.tables.disclosure import errors
-from federation.tables.disclosure.studies import REASONS, Refusal
+from federation.tables.disclosure.studies import Refusal
 
 from . import refusals, steps
 from .site import Site, read_table
@@ -31,7 +31,7 @@ def add(message: Message, context: Context) -> Message:
             metrics["hanse.withheld"] = _to_bits(sums["withheld"])
             metrics["hanse.lacks"] = _to_bits(sums.pop("lacks", ()))
     except Refusal as refusal:
-        print("refused:", REASONS[refusal.reason].format(refusal.subject), flush=True)
+        print("refused:", refusals.describe(refusal), flush=True)
         sums = refusals.encode(refusal, plans.parse(context.run_config))
         metrics["hanse.refused"] = 1 + int(sums["refusals"].argmax())
     return exact_sums.reply(message, sums, metrics)

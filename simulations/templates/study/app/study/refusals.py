@@ -1,7 +1,8 @@
 """Says which site has refused what, and which steps lead to a result.
 
 A refusal travels as two arrays, which masks add up like any others: a 1 for its reason and subject, and a 1
-for each remedy that the site's rows allow.
+for each remedy that the site's rows allow. For a lone value, the term that defines its group stands in
+place of the reason.
 """
 
 import dataclasses
@@ -41,14 +42,16 @@ _REMEDIES = {
 _LIMITS = {
     Reason.SMALL: "minimumPersons",
     Reason.FEW: "minimumPersons",
-    Reason.APART: "minimumPersons",
-    Reason.UNMASKED: "minimumPersons",
+    Reason.APART: "minimumPersons to 1",  # one person stands out under any other limit
+    Reason.UNMASKED: "minimumPersons to 1",
     Reason.TERMS: "personsPerTerm",
 }
-_MASKS = (
-    "have the owners demand secure aggregation, as `hanse simulate --masks` does, which works if another "
-    "site has enough persons with that value"
+_LONE_VALUE = (
+    "a sum would reveal one person's {}, because everyone else in a group that {} defines has 0, or the same "
+    "minimum or maximum"
 )
+_MASKS = "have the owners demand secure aggregation, as `hanse simulate --masks` does"
+_OTHER_SITE = "which works if another site has enough persons with that value"
 _NO_SITE_TERM = "leave out each term that has one value at that site, as `site` has"
 
 
@@ -69,23 +72,31 @@ class Federation:
 
 
 def list_shapes(plan: plans.Plan) -> exact_sums.Shapes:
-    return {"refusals": (len(Reason), len(_list_subjects(plan))), "remedies": (len(Remedy),)}
+    subjects = _list_subjects(plan)
+    return {"refusals": (len(Reason) + len(subjects), len(subjects)), "remedies": (len(Remedy),)}
+
+
+def describe(refusal: Refusal) -> str:
+    """Return the cause of a refusal."""
+    return _describe(refusal.reason, refusal.subject, _read_grouping(refusal))
 
 
 def encode(refusal: Refusal, plan: plans.Plan) -> dict[str, Any]:
     """Return a site's arrays for a refusal."""
-    is_reason = [reason is refusal.reason for reason in Reason]
-    is_subject = [subject == refusal.subject for subject in _list_subjects(plan)]
+    subjects, grouping = _list_subjects(plan), _read_grouping(refusal)
+    is_reason = [reason is refusal.reason and not grouping for reason in Reason]
+    is_grouping = [subject == grouping for subject in subjects]
+    is_subject = [subject == refusal.subject for subject in subjects]
     return {
-        "refusals": np.outer(is_reason, is_subject),
+        "refusals": np.outer([*is_reason, *is_grouping], is_subject),
         "remedies": [remedy in refusal.remedies for remedy in Remedy],
     }
 
 
 def explain(sums: Mapping[str, Any], plan: plans.Plan, federation: Federation) -> str:
     """Return one sentence about the first refusal. sums: those of `encode` over all sites."""
-    subjects, code = _list_subjects(plan), int(np.flatnonzero(sums["refusals"])[0])
-    reason, subject = list(Reason)[code // len(subjects)], subjects[code % len(subjects)]
+    code = int(np.flatnonzero(sums["refusals"])[0])
+    reason, subject, grouping = _decode(code, plan)
     refusal_count = int(sums["refusals"].sum())
     remedies = [
         remedy for remedy, count in zip(Remedy, sums["remedies"], strict=True) if count == refusal_count
@@ -97,22 +108,21 @@ def explain(sums: Mapping[str, Any], plan: plans.Plan, federation: Federation) -
     if could_mask and has_members:
         # A site that refuses a rare level has not looked at the model's terms yet.
         has_site_term = Remedy.NO_SITE_TERM in remedies or _adjusts_for_site(plan)
-        steps.append(f"{_MASKS}, and {_NO_SITE_TERM}" if has_site_term else _MASKS)
+        masks = _MASKS if grouping else f"{_MASKS}, {_OTHER_SITE}"
+        steps.append(f"{masks}, and {_NO_SITE_TERM}" if has_site_term else masks)
     elif Remedy.NO_SITE_TERM in remedies and Remedy.MASKS not in remedies and not federation.left_out:
         steps.append(f"{_NO_SITE_TERM}, because secure aggregation cannot hide its sums")
-    steps += [step for remedy, step in _REMEDIES.items() if remedy in remedies]
-    steps += _list_criteria_steps(reason, subject, remedies, plan)
-    if reason in _STEPS:
-        steps.append(_STEPS[reason])
-    elif reason is not Reason.SMALL and not _is_response(subject, plan):
-        steps.append("leave the term out")
+    if grouping:
+        steps += _list_lone_value_steps(subject, grouping, remedies, plan)
+    else:
+        steps += _list_model_steps(reason, subject, remedies, plan)
     if reason in _LIMITS:
         steps.append(f"ask the owner to lower spec.disclosure.{_LIMITS[reason]}")
     if refusal_count < len(federation.metrics):
         names = ", ".join([*federation.left_out, *(federation.list_refusing() or ["NAME"])])
         steps.append(f'go on with `leave-out: "{names}"` in runConfig')
 
-    cause = REASONS[reason].format(subject)
+    cause = _describe(reason, subject, grouping)
     if could_mask and not has_members:
         cause += f", and secure aggregation (masks) needs {gate_terms.MINIMUM_MEMBERS} sites"
     return f"{_name_sites(federation.list_refusing(code))} refused: {cause}; {'; or '.join(steps)}"
@@ -126,6 +136,44 @@ def spell_completeness(plan: plans.Plan, models: Iterable[plans.Model]) -> str:
     ]
     tests = dict.fromkeys(f"!is.na({_spell(factor.expression)})" for factor in factors)
     return f'"{" & ".join(tests)}"' if tests else ""
+
+
+def _read_grouping(refusal: Refusal) -> str:
+    return getattr(refusal, "grouping", "")  # Hanse 0.13.0 does not look for lone values
+
+
+def _describe(reason: Reason, subject: str, grouping: str) -> str:
+    return _LONE_VALUE.format(subject, grouping) if grouping else REASONS[reason].format(subject)
+
+
+def _decode(code: int, plan: plans.Plan) -> tuple[Reason, str, str]:
+    """Return the reason, the subject and the grouping at this place in the first array of `encode`."""
+    subjects = _list_subjects(plan)
+    row, column = divmod(code, len(subjects))
+    if row < len(Reason):
+        return list(Reason)[row], subjects[column], ""
+    return Reason.APART, subjects[column], subjects[row - len(Reason)]
+
+
+def _list_lone_value_steps(
+    subject: str, grouping: str, remedies: Sequence[Remedy], plan: plans.Plan
+) -> Iterator[str]:
+    if Remedy.MERGING in remedies:
+        yield f"merge levels of {grouping} with values in training.yaml"
+    terms = [term for term in dict.fromkeys((subject, grouping)) if not _is_response(term, plan)]
+    if terms:
+        yield f"omit {' or '.join(terms)} from the formula"
+
+
+def _list_model_steps(
+    reason: Reason, subject: str, remedies: Sequence[Remedy], plan: plans.Plan
+) -> Iterator[str]:
+    yield from (step for remedy, step in _REMEDIES.items() if remedy in remedies)
+    yield from _list_criteria_steps(reason, subject, remedies, plan)
+    if reason in _STEPS:
+        yield _STEPS[reason]
+    elif reason is not Reason.SMALL and not _is_response(subject, plan):
+        yield "leave the term out"
 
 
 def _list_criteria_steps(
