@@ -93,6 +93,11 @@ def _keep_edits(target: Path, generated: tuple[str, ...]) -> list[str]:
     for name in edited:
         (place / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy2(target / name, place / name)
+    if not original_digests:
+        return [
+            "the last handout has no record of its files, so any of them may have edits; all are kept in "
+            f"{place}, so repeat the edits that you still need"
+        ]
     return [
         f"the new handout does not have your edits to {sentences.listed(edited, _LISTED_FILES)}; they are "
         f"kept in {place}, so repeat those that you still need"

@@ -2,6 +2,8 @@
 
 from pathlib import Path
 
+import pytest
+
 from hanse.projects.handout import earlier_handouts
 
 GENERATED = ("owners", "training.yaml")
@@ -44,8 +46,12 @@ def test_changed_and_added_files_outlast_all_later_handouts(tmp_path: Path) -> N
     assert (target / ".previous/training.yaml").read_text() == "version 4"
 
 
-def test_all_files_are_kept_if_nothing_says_how_they_were_written(tmp_path: Path) -> None:
+@pytest.mark.parametrize("is_damaged", [True, False])
+def test_all_files_are_kept_if_nothing_says_how_they_were_written(tmp_path: Path, is_damaged: bool) -> None:
     hand_out(tmp_path, 1)
-    (tmp_path / ".digests.json").write_text("")
-    hand_out(tmp_path, 2)
+    (tmp_path / ".digests.json").unlink()
+    if is_damaged:
+        (tmp_path / ".digests.json").touch()
+    (note,) = hand_out(tmp_path, 2)
+    assert f"may have edits; all are kept in {tmp_path}/.edits/1," in note and "your edits" not in note
     assert list(read_edits(tmp_path).values()) == ["version 1"] * 3
