@@ -39,7 +39,7 @@ DENY_POLICY: Final = "hanse-default-deny"
 GATE: Final = "hanse-gate"
 """The gate's Service and NetworkPolicy, and the claim with its audit log."""
 GUARD: Final = "hanse-keep-edge"
-"""The admission policy that refuses to delete the namespace, the CRDs and the gate's claim."""
+"""The admission policy that refuses to delete the namespace, the CRDs, the gate's claim and decisions."""
 PROTECTIONS: Final = ("hanse-keep-rules", "hanse-keep-privacy", "hanse-keep-agent")
 """The admission policies that refuse CRDs which would drop an owner's fields, and an agent that is older than
 its CRDs. All agents share them.
