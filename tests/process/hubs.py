@@ -111,6 +111,7 @@ async def federation(
     gates: tuple[str, ...] = (),
     limits: Mapping[str, int] | None = None,
     minimum: int = 1,
+    **hub_settings: Any,
 ) -> AsyncIterator[Running]:
     """Two edges that train with FedAdam; `minimum` is the quorum.
 
@@ -139,7 +140,7 @@ async def federation(
         federations.WITHOUT_SERVER_APP,
         policies,
     )
-    async with of_scenario(place, directory.write(place / "scenario")) as running:
+    async with of_scenario(place, directory.write(place / "scenario"), **hub_settings) as running:
         yield running
 
 

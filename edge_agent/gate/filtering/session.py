@@ -17,6 +17,7 @@ withdrawal takes effect only after step 3. Otherwise the next message would find
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import dataclasses
 import functools
 import hashlib
@@ -34,6 +35,7 @@ from edge_agent.gate.filtering import (
     hub_side,
     message_files,
     reading,
+    rule_changes,
     state_watch,
     waiting,
 )
@@ -53,25 +55,6 @@ _log = logs.get_logger(__name__)
 DISK_RETRY_SECONDS = 5.0
 POLL_SECONDS = 0.1
 
-_UNRELATED_TO_CONTENT = {
-    "aggregator_address",
-    "aggregator_server_name",
-    "credential_directory",  # a resumed simulation has another one
-    "rounds",
-    "approved_replies",
-    "approval",
-    "allowance",
-    "sharing",
-    "egress_bytes_per_day",
-    "egress_rule",
-    "higher_limits",
-    "attestation",
-    "only_message_type",
-    "data_revision",
-    "idles",
-}
-"""Fields of a route that may change while a stored reply stays valid."""
-
 
 class Filtering:
     """A `sessions.RouteHandler`."""
@@ -88,8 +71,8 @@ class Filtering:
         self._outlet, self._route, self._release = outlet, outlet.route, release
         self._steps = steps or step_types.Steps()
         self._is_private = self._route.privacy is not None
-        self._terms = _digest(self._route, _UNRELATED_TO_CONTENT)
-        self._earlier_terms = _digest(self._route, _UNRELATED_TO_CONTENT - {"credential_directory"})
+        self._terms = _digest(self._route)
+        self._earlier_terms = _digest(self._route, but="credential_directory")
         """The same terms, as version 0.5.0 has stored them with a reply."""
         self._spool = spools.Spool(outlet.directory / routes.SPOOL)
         self._is_open, self._has_client = asyncio.Event(), asyncio.Event()
@@ -123,9 +106,7 @@ class Filtering:
         source = f"{self._route.dataset} {self._route.app_digest} {len(self._copies)}"
         try:
             await waiting.run_in_thread(self._spool.open, source)
-            route_file = routes.locate_last_filtered(self._outlet.state_directory, self._route.name)
-            route_text = self._route.model_dump_json(by_alias=True, exclude_none=True)
-            await waiting.run_in_thread(durable.replace, route_file, route_text.encode(), 0o600)
+            await waiting.run_in_thread(self._record_route)
             self._is_open.set()
             async with self._tasks:
                 await self._take_new_messages()
@@ -135,6 +116,16 @@ class Filtering:
             self._outlet.holds.show(holds.NO_DISK)
             await asyncio.sleep(DISK_RETRY_SECONDS)
             raise
+
+    def _record_route(self) -> None:
+        """Replace the last route on the disk. Replies that were built under it keep a copy."""
+        file = routes.locate_last_filtered(self._outlet.state_directory, self._route.name)
+        with contextlib.suppress(FileNotFoundError, ValueError):  # such replies then stay
+            earlier = routes.Route.model_validate_json(text := file.read_text("utf-8"))
+            for entry in self._spool.entries.values():
+                if entry.terms == _digest(earlier) != self._terms:
+                    self._spool.mark(entry.message_id, earlier_route=text)
+        durable.replace(file, self._route.model_dump_json(by_alias=True, exclude_none=True).encode(), 0o600)
 
     async def finish(self) -> None:
         """Run until no message is open. This needs `takes_messages=False`."""
@@ -227,10 +218,8 @@ class Filtering:
         message = message_files.read(self._spool.message_path(entry))
         try:
             if strict_paths.exists(self._spool.reply_path(entry)):
-                if not self._has_same_terms(entry):
-                    raise replies.Refused(
-                        "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
-                    )
+                if entry.terms not in (self._terms, self._earlier_terms):
+                    self._apply_changed_rule(entry, message)
             elif (draft := self._steps.answer(message)) is not None:
                 self._store(entry, draft, findings.Findings())
             else:
@@ -240,17 +229,23 @@ class Filtering:
             self._store_stopped(entry, message, error, findings.Findings())
         return message
 
-    def _has_same_terms(self, entry: spools.Entry) -> bool:
-        """Whether a stored reply may still leave. An owner who removes rows also corrects their number."""
-        if entry.terms in (self._terms, self._earlier_terms):
-            return True
-        if (self._route.examples or 0) < (self._release.minimum_examples or 1):
-            return False
-        privacy = self._route.privacy
-        if privacy is not None and privacy.has_trainer:
-            privacy = privacy.model_copy(update={"trainer_persons": entry.examples})
-        uncorrected = self._route.model_copy(update={"examples": entry.examples, "privacy": privacy})
-        return entry.terms == _digest(uncorrected, _UNRELATED_TO_CONTENT)
+    def _apply_changed_rule(self, entry: spools.Entry, message: codec.OutgoingMessage) -> None:
+        """Keep a stored reply, or treat it as the app's, so that the app need not work twice.
+
+        Raises: replies.Refused if it must stay.
+        """
+        fate, path = rule_changes.Fate.STAYS, self._spool.reply_path(entry)
+        if entry.earlier_route:
+            earlier = routes.Route.model_validate_json(entry.earlier_route)
+            fate = rule_changes.decide(earlier, self._route, entry, message)
+        if fate is rule_changes.Fate.STAYS:
+            raise replies.Refused(
+                "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
+            )
+        is_error = message_files.read(path).header.HasField("error")
+        if fate is rule_changes.Fate.IS_FILTERED_AGAIN and not is_error:
+            self._audit_unsent(entry, entry.findings.merge(findings.FILTERED_AGAIN))
+            path.replace(self._spool.copy_path(entry, 0))
 
     def _count_in_approval(self, count: int) -> int:
         if self._route.approval is None:
@@ -446,6 +441,7 @@ class Filtering:
         self._spool.mark(
             entry.message_id,
             terms=self._terms,
+            earlier_route="",
             examples=self._route.examples,
             findings=for_audit,
             is_audited=False,
@@ -543,6 +539,7 @@ class Filtering:
         )
 
 
-def _digest(route: routes.Route, excluded_fields: set[str]) -> str:
-    terms = route.model_dump_json(exclude=excluded_fields, exclude_defaults=True)
+def _digest(route: routes.Route, but: str = "") -> str:
+    """Return the digest of a route's terms. but: an unrelated field that counts nevertheless."""
+    terms = route.model_dump_json(exclude=rule_changes.UNRELATED_TO_CONTENT - {but}, exclude_defaults=True)
     return hashlib.sha256(terms.encode()).hexdigest()

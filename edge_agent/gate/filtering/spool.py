@@ -3,7 +3,7 @@
     tally.json     the open messages, and the counts that a `release` limits
     N.message      the hub's Nth message, until the hub has confirmed its reply or withdrawn it
     N.copy-K       the unfiltered reply of a copy, until N.reply exists
-    N.reply        the reply that leaves; it never changes
+    N.reply        the reply that leaves; only a stricter rule replaces it
     PEER.partial   a transfer that is arriving
 
 Messages are counted when they arrive, so no count depends on what the app does.
@@ -41,6 +41,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     count_in_approval: its place among those of all trainings under the same approval; 0 without one.
     data_revision: of the route when it arrived. No client with earlier data can have answered it.
     terms: the digest of the rule under which its reply was built.
+    earlier_route: the route with those terms, as JSON, once another one has replaced it.
     examples: those that the owner had declared then.
     findings: for the audit line of that reply.
     is_audited: its reply has its audit line.
@@ -54,6 +55,7 @@ class Entry(pydantic.BaseModel, frozen=True):
     is_last_round: bool = False
     data_revision: int = 0
     terms: str = ""
+    earlier_route: str = ""
     examples: int | None = None
     findings: finding_types.Findings = finding_types.Findings()
     is_audited: bool = False

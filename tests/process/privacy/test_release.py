@@ -115,3 +115,40 @@ async def test_a_round_goes_on_when_the_owner_removes_a_release_or_adds_it_again
         (federation.signals / "edge-1.train-4").unlink()
         await federation.completed()
     counting.assert_no_call_repeated(federation.signals)
+
+
+async def test_rules_that_change_while_replies_wait_lose_no_round(tmp_path: Path) -> None:
+    holds = tuple(f"edge-1.train-{number}" for number in (1, 2, 3, 4))
+    async with hubs.federation(tmp_path, 4, holds, minimum=2, retries_failed_trainings=True) as federation:
+        routes = tmp_path / "edge-1-state" / "gate" / "routes"
+
+        async def filter_in(number: int, seconds: int) -> None:
+            calls = federation.signals / "edge-1.calls"
+            await waiting.until_async(lambda: calls.exists() and f"train-{number}" in calls.read_text())
+            federation.rule("edge-1", release={"arrays": ["*"], "replyIntervalSeconds": seconds})
+            await waiting.until_async(
+                lambda: any(
+                    f'"replyIntervalSeconds":{seconds}' in path.read_text()
+                    for path in routes.glob("*/last-filtered-route.json")
+                )
+            )
+            (federation.signals / holds[number - 1]).unlink()
+
+        async def change_after(number: int, **release: object) -> None:
+            await filter_in(number, seconds=3600)
+            await waiting.until_async(lambda: list(routes.glob("*/spool/*.reply")))
+            federation.rule(
+                "edge-1", name="renamed", release={"arrays": ["*"], "replyIntervalSeconds": 0} | release
+            )
+
+        await filter_in(1, seconds=0)
+        await change_after(2)
+        await change_after(3, clipNorm="1000000")
+        await change_after(4, minimumExamples=1)  # the gate no longer has the app's own count
+        failed = await federation.failed()
+        assert failed["round"]["current"] == 4 and "changed the rule" in json.dumps(failed["conditions"])
+        assert counting.calls(federation.signals, "edge-1") == counting.UNDISTURBED[:-1]
+        assert "hanse trainings retry" in json.dumps(failed["conditions"])
+        await federation.retry(1)
+        await federation.completed()
+    assert counting.calls(federation.signals, "edge-1")[-2:] == [("train-4", 7), ("evaluate-4", 8)]
