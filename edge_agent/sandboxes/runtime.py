@@ -64,6 +64,13 @@ class Sandboxes(processes.Processes):
             pass
         return event
 
+    def evict(self, name: str) -> None:
+        """Kill a running workload that is filling a disk. Its exit counts as a disruption."""
+        child, _ = self._running[name]
+        assert isinstance(child, _Sandbox)
+        child.is_evicted = True
+        child.send(signal.SIGKILL)
+
     async def _launch(self, workload: interface.Workload) -> processes.Child:
         name, limits = workload.name, workload.resources.limits
         pathlib.Path(workload.argv[0]).stat()  # noqa: ASYNC240  (bwrap would report a missing one as an exit)
@@ -155,11 +162,14 @@ class _Sandbox(processes.Child):
         self._output, self._status, self._cgroup = output, status, cgroup
         self._limits: Mapping[str, str] = workload.resources.limits
         self._init_pid = 0
-        self._has_run = self._lacked_memory = False
+        self._has_run = self._lacked_memory = self.is_evicted = False
         super().__init__(process, log, lifeline)
 
     async def ended(self, name: str) -> interface.Exited:
         ended = await super().ended(name)
+        if self.is_evicted:
+            reason, message = reasons.ClusterReason.STORAGE_FULL, "The app has nearly filled a disk."
+            return dataclasses.replace(ended, reason=reason, message=message, disrupted=True)
         if self._lacked_memory:
             limit = self._limits.get("memory")
             used = (

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import fcntl
+import pathlib
 import time
 from collections.abc import Iterator
 
@@ -24,6 +25,7 @@ class AgentStatus(pydantic.BaseModel, serialize_by_alias=True):
     copy_seen_at: when the hub last said that a second agent has this edge's certificate.
     end: why the agent has ended for good. has_left: the hub has confirmed that this edge has left.
     rules_problem, dataset_problems (by spec.name): why no client runs, at all or on a dataset.
+    filled_directories (by training): with which a stopped client has nearly filled a disk.
     """
 
     version: str = ""
@@ -40,6 +42,7 @@ class AgentStatus(pydantic.BaseModel, serialize_by_alias=True):
     )
     rules_problem: str = ""
     dataset_problems: dict[str, str] = {}
+    filled_directories: dict[str, pathlib.Path] = {}
     gate_key: str = ""
     audit_head: audit_files.Head | None = None
 

@@ -22,6 +22,7 @@ from edge_agent.agent.datasets import offers
 from edge_agent.agent.machine import (
     data_checks,
     data_watch,
+    disk_watch,
     environments,
     machine_capabilities,
     machine_paths,
@@ -83,6 +84,7 @@ class MachineBackend(process_backend.ProcessBackend):
         """What the last start of a client has found among the files of a dataset."""
         self._environments = environments.Environments(config, settings, throttle)
         self.data_watch = data_watch.DataWatch()
+        self.disk_watch = disk_watch.DiskWatch(runtime)
         self._declared = owner_files.Resources()
         self._declaring = asyncio.Lock()
 
@@ -102,6 +104,12 @@ class MachineBackend(process_backend.ProcessBackend):
         decided: decision.Decision,
         eventual: Callable[[], decision.Decision],
     ) -> decision.Decision:
+        if isinstance(decided, decision.Allowed) and self.disk_watch.has_stopped(assignment):
+            why = (  # without figures, which the app could choose
+                "the app has nearly filled a disk of this machine, so its client is stopped; fix the app if "
+                "it writes without end, or ask the owner for space, who finds the files with `hanse doctor`"
+            )
+            return decision.Waiting(reasons.ClusterReason.STORAGE_FULL, decided.rule, None, why)
         if self.disk_problem and not isinstance(decided, decision.Refused):
             if isinstance(decided, decision.Waiting):
                 return decided
@@ -128,7 +136,10 @@ class MachineBackend(process_backend.ProcessBackend):
     ) -> interface.Workload:
         await asyncio.to_thread(self._check, offer)
         client = await super().workload(hub, assignment, allowed, offer)
-        return await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
+        client = await asyncio.to_thread(self._confined, client, assignment, allowed, offer)
+        _, *results = client.sandbox.writes  # the client's directory has its state, and that of its copies
+        await self.disk_watch.add(assignment, map(pathlib.Path, (client.directory, *results)))
+        return client
 
     def _check(self, offer: offers.Offer) -> None:
         """Refuse a dataset that a sandbox may not see. Raises: offers.DatasetUnavailable."""
@@ -216,6 +227,7 @@ class MachineBackend(process_backend.ProcessBackend):
 
     async def discard(self, assignment: assignments.Checked) -> None:
         self._environments.forget(assignment.uid)
+        self.disk_watch.forget(assignment)
         await super().discard(assignment)
         if os.path.lexists(directory := self.paths.client(assignment)):  # noqa: ASYNC240
             _log.warning("client's files not removed, the agent tries again", path=str(directory))

@@ -100,6 +100,7 @@ class _Machine:
                 self._run_gate(gate),
                 self._follow(),
                 backend.data_watch.run(),
+                backend.disk_watch.run(),
                 self._webhook().run(),
                 self._keep_trying_sandbox(),
                 self._until_left(),
@@ -229,6 +230,7 @@ class _Machine:
                 for offer in declared.offers
             }
             self._status.dataset_problems = {name: fault for name, fault in faults.items() if fault}
+            self._status.filled_directories = backend.disk_watch.list_filled()
             self._status.rules_problem = backend.rules.problem
             self._status.gate_key = gate_key.fingerprint(at.agent.gate_state)
             self._status.audit_head = audit_files.head_in(at.audit)

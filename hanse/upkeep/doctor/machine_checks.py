@@ -92,6 +92,11 @@ def _disk(edge: _Edge) -> Iterator[Finding]:
     if shortage := disk.find_shortage(edge.machine.at):
         fault, next_step = shortage
         yield failed(f"{fault}, so no client runs", next_step)
+    for training, path in edge.machine.read_status().filled_directories.items():
+        yield warning(
+            f"{training} has nearly filled the disk of {path}, so its client is stopped",
+            "add space, or remove the files there that the app does not need; the client then resumes",
+        )
     yield ok(f"{edge.machine.at.state} has free space")
 
 
