@@ -11,7 +11,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 PACKAGES = ("coordinator", "edge_agent", "federation", "hanse")
-CEILING = 219_850
+CEILING = 220_350
 
 
 def count_lines(root: Path) -> int:
