@@ -454,6 +454,8 @@ class Journal:
             )
             changes = reopening.plan_changes(self.recovered, prefix, self.facts)
             facts[schema.DISCARDED_IDS] = " ".join(reopening.list_discarded_ids(self.recovered, changes))
+            if reopening.repeats_work(self.recovered, changes, self.facts):
+                facts[schema.REPEATED_WORK] = "yes"
 
         def work() -> None:
             with self._translate_errors():

@@ -14,6 +14,7 @@ import itertools
 from collections.abc import Collection, Mapping, Sequence
 
 from coordinator.aggregator.journal import entries, masked_attempts, schema
+from federation.api.owner_rules import release
 
 Numbered = Sequence[tuple[entries.Any, int]]
 Changes = dict[int, entries.Pushed | None]
@@ -46,6 +47,21 @@ def list_discarded_ids(recorded: Numbered, changes: Changes) -> list[str]:
         if isinstance(entry, entries.Pushed) and changes.get(number, entry) is None
         for message in entry.messages
     ]
+
+
+def repeats_work(recorded: Numbered, changes: Changes, facts: Mapping[str, str]) -> bool:
+    """Whether these changes remove a reply after which its client may have gone on to its next state.
+
+    An app that has failed keeps its earlier state, and secure aggregation runs the app only for the updates.
+    """
+    attempt = masked_attempts.parse(facts.get(schema.ATTEMPT, ""))
+    without_app = _find_batches(recorded, (*attempt.batch_ids[:1], *attempt.batch_ids[2:]))
+    harmless = {message.message_id for pushed in without_app.values() for message in pushed.messages}
+    return any(
+        not isinstance(entry.verdict, entries.FailedReply) or entry.verdict.code == release.STOPPED_CODE
+        for entry, number in recorded
+        if isinstance(entry, entries.Received) and number in changes and entry.message_id not in harmless
+    )
 
 
 def _reopen_attempt(

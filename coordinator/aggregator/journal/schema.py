@@ -106,6 +106,9 @@ RETRIED_ATTEMPT = "retried-attempt"
 DISCARDED_IDS = "discarded-ids"
 """The fact with the messages that the last retry has removed, separated by spaces."""
 
+REPEATED_WORK = "repeated-work"
+"""The fact that some retry has asked again for a reply that an app may have computed before."""
+
 DROPPED = "dropped"
 """The fact with the reason why the arrays of replies were deleted."""
 

@@ -22,6 +22,10 @@ log = logs.get_logger(__name__)
 SHOWN_ITEMS = 5
 """How many variables or files one sentence lists."""
 
+_REPEATED_WORK = (
+    "A retry asked again for a reply that had been stopped or discarded. If the ClientApp keeps state, it "
+    "may have done that step twice, and the model may differ."
+)
 _NAME_CHARACTERS = 160
 _ITEM_CHARACTERS = 800
 _ITEMS = pydantic.TypeAdapter(list[str])
@@ -83,6 +87,8 @@ class RestartNotes:
         """Return the sentences for the last message; none if nothing has happened."""
         with self._lock:
             differences = _describe_differences(self._items, self._snapshot_files)
+            if schema.REPEATED_WORK in self._journal.facts:
+                differences.insert(0, _REPEATED_WORK)
             if not was_restarted:
                 return differences
             if paths := self._items[Topic.OUTSIDE]:

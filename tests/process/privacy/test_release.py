@@ -150,5 +150,6 @@ async def test_rules_that_change_while_replies_wait_lose_no_round(tmp_path: Path
         assert counting.calls(federation.signals, "edge-1") == counting.UNDISTURBED[:-1]
         assert "hanse trainings retry" in json.dumps(failed["conditions"])
         await federation.retry(1)
-        await federation.completed()
+        completed = await federation.completed()
     assert counting.calls(federation.signals, "edge-1")[-2:] == [("train-4", 7), ("evaluate-4", 8)]
+    assert "may have done that step twice" in json.dumps(completed["conditions"])

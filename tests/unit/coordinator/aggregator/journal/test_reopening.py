@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import contextlib
 from pathlib import Path
 
 import pytest
 
 from coordinator.aggregator.journal import database, entries, masked_attempts, reader, schema
+from coordinator.aggregator.resume import restart_notes
 from coordinator.aggregator.rounds import events
 from federation.api.owner_rules import release
 
@@ -220,3 +222,37 @@ def test_an_error_of_an_earlier_round_costs_no_new_secrets(tmp_path: Path) -> No
     recorded, attempt = masked_until(2)
     recorded[:0] = [pushed(0, BASEL), failed(0, BASEL), closed(pushed(0, BASEL))]
     assert retried(tmp_path, recorded, attempt=attempt) == recorded
+
+
+def with_verdict(number: int, verdict: object) -> entries.Received:
+    return entries.Received(message_id=f"p-{number}-{BASEL}", node=BASEL, verdict=verdict)
+
+
+def warns_of_repeated_work(directory: Path) -> bool:
+    with contextlib.closing(database.Journal(directory, FACTS)) as journal:
+        return "twice" in " ".join(restart_notes.RestartNotes(journal).describe(was_restarted=True))
+
+
+STOPPED = entries.FailedReply(code=release.STOPPED_CODE, reason="the rule has changed")
+
+
+@pytest.mark.parametrize(
+    ("verdict", "warns"),
+    [
+        (STOPPED, True),
+        (entries.RefusedReply(reason="NotFinite", message="it has a NaN"), True),
+        (entries.FailedReply(code=2, reason="OSError"), False),
+    ],
+)
+def test_the_last_message_warns_if_an_app_may_have_worked_twice(tmp_path: Path, verdict, warns) -> None:
+    first, last = pushed(1, ZURICH, BASEL), pushed(2, ZURICH, BASEL)
+    tolerated = [ASKS, first, accepted(1, ZURICH), with_verdict(1, STOPPED), closed(first), ASKS]
+    retried(tmp_path, [*tolerated, last, accepted(2, ZURICH), with_verdict(2, verdict), closed(last)])
+    assert warns_of_repeated_work(tmp_path) == warns
+
+
+@pytest.mark.parametrize(("steps", "warns"), [(1, False), (2, True), (3, False), (4, False)])
+def test_only_discarded_updates_of_a_masked_round_cause_the_warning(tmp_path: Path, steps, warns) -> None:
+    recorded, attempt = masked_until(steps)
+    retried(tmp_path, [*recorded, closed(STEPS[steps - 1])], attempt=attempt)
+    assert warns_of_repeated_work(tmp_path) == warns
