@@ -13,7 +13,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from flwr.app import Message
+from flwr.app import DEFAULT_TTL, Message
 
 from coordinator.aggregator.journal import database
 from coordinator.aggregator.rounds import events
@@ -118,7 +118,7 @@ class Intake:
         """
         header.source_node_id, header.destination_node_id = node, host.SERVER_NODE_ID
         header.run_id = self.run_id
-        header.created_at, header.ttl_seconds = time.time(), max(sent.ttl_seconds, 1.0)
+        header.created_at, header.ttl_seconds = time.time(), DEFAULT_TTL
         header.message_type, header.group_id = sent.message_type, sent.group_id
         return flower_messages.to_flower(header, reply.open_array)
 

@@ -132,7 +132,7 @@ def test_a_reply_says_what_it_answers(federation: fakes.Federation) -> None:
     assert metadata.message_id not in ("", message.metadata.message_id)
     assert (metadata.src_node_id, metadata.dst_node_id) == (fakes.node("zurich"), host.SERVER_NODE_ID)
     assert (metadata.run_id, metadata.group_id, metadata.message_type) == (fakes.RUN_ID, "g7", "train.mine")
-    assert 0 < metadata.ttl <= 50
+    assert metadata.ttl == Message(RecordDict(), reply_to=message).metadata.ttl
     assert reply.content["arrays"]["0"].numpy() == 2  # type: ignore[union-attr]
 
 

@@ -36,7 +36,7 @@ def initial(name):
         return ArrayRecord([np.frombuffer(b"", dtype=np.uint8)])
     weights = np.linspace(-1, 1, 12, dtype=np.float32).reshape(4, 3)
     arrays = {"w": weights, "b": np.zeros(3, dtype=np.float64)}
-    if name != "QFedAvg":  # it cannot aggregate integers
+    if name != "QFedAvg" and not name.startswith("DifferentialPrivacy"):  # these refuse integers
         arrays["batches"] = np.array(40, dtype=np.int64)
     return ArrayRecord({name: Array(value) for name, value in arrays.items()})
 
