@@ -12,8 +12,8 @@ DROPPED_ROWS: Final = (
     "the rows of a few persons are left out, because their inputs set them apart from all others."
 )
 HIDDEN_CELLS: Final = (
-    "count as missing or as the usual value, because they would show too few persons, or because the owner "
-    "keeps the column."
+    "count as missing, as the usual value or as a mean, because they would show too few persons, or because "
+    "the owner keeps the column."
 )
 HIDDEN_COLUMNS: Final = (
     "count as missing, because too few persons have a value or share a category, or because the owner keeps "
@@ -24,7 +24,7 @@ AVERAGED_LABELS: Final = (
 )
 _BRIEF_FORMS: Final = {
     f"all cells of .+ {re.escape(HIDDEN_COLUMNS)}": "a whole column counts as missing",
-    f"some cells of .+ {re.escape(HIDDEN_CELLS)}": "some cells count as missing or as the usual value",
+    f"some cells of .+ {re.escape(HIDDEN_CELLS)}": "some cells are replaced",
     re.escape(AVERAGED_LABELS): "some labels are averaged",
     re.escape(DROPPED_ROWS): "a few rows are left out",
 }

@@ -4,7 +4,11 @@ The lone values of a column form a *pool*, which is padded until it has enough p
 gets the pool's mean. That mean is nobody's own value, the model still sees who has a value at all, and the
 column's sum stays as the summary has it, so that the hub finds nothing by subtracting the two.
 
-The hub can recognize the mean and subtract it. A value whose group has only pooled cells besides it is
+In a sparse column, the pool can take every value, and one mean would erase what the column says about the
+label. So a pool with enough persons has two means, of its lower and its upper half. A sum then shows the half
+of a lone value, which is as much as a column with two values shows.
+
+The hub can recognize a mean and subtract it. A value whose group has only pooled cells besides it is
 therefore lone too, and the pool grows until there is no such value.
 """
 
@@ -66,12 +70,23 @@ class _Pool:
     def __init__(self, table: reading.Table, name: str, values: Floats) -> None:
         self._table, self._name, self._values = table, name, values
         self._suspects = lone_values.list_suspects(name, values, table.persons)
+        self._is_exception = np.all([suspect.rows for suspect in self._suspects], axis=0)
         self.rows = np.zeros(len(values), np.bool_)
         self.groups = lone_values.group_by_number(values, table.persons)
 
-    @property
-    def _mean(self) -> float:
-        return float(self._values[self.rows].mean())
+    def _list_halves(self) -> list[Flags]:
+        """Return the two halves of the pool, or the whole pool if either would have too few persons."""
+        is_high = self._values > np.median(self._values[self.rows])
+        halves = [self.rows & is_high, self.rows & ~is_high]
+        are_enough = all(self._table.persons[half & self._is_exception].are_enough for half in halves)
+        return halves if are_enough else [self.rows]
+
+    def _average(self) -> Floats:
+        """Return the column's values with the means in place."""
+        averaged = self._values.copy()
+        for half in self._list_halves():
+            averaged[half] = self._values[half].mean()
+        return averaged
 
     def list_suspects(self) -> list[lone_values.Suspect]:
         return [dataclasses.replace(suspect, rows=suspect.rows & ~self.rows) for suspect in self._suspects]
@@ -83,7 +98,7 @@ class _Pool:
         while (is_free := is_filled & ~self.rows).any():
             is_exposed = np.zeros_like(is_free)
             if persons[self.rows].are_enough:
-                averaged = np.where(self.rows, self._mean, self._values)[is_filled]
+                averaged = self._average()[is_filled]
                 is_tag = (is_rewritten & is_free)[is_filled]
                 is_exposed[is_filled] = persons[is_filled].find_exposed(averaged, is_tag)
                 if not is_exposed.any():
@@ -92,7 +107,7 @@ class _Pool:
                 self.rows |= is_exposed
             else:
                 self.rows[self._choose_padding(is_free)] = True
-        self.groups = lone_values.group_by_number(np.where(self.rows, self._mean, self._values), persons)
+        self.groups = lone_values.group_by_number(self._average(), persons)
 
     def _choose_padding(self, is_free: Flags) -> int:
         """Prefer a row without a background, of a person with few pooled rows. Its size has no say."""
@@ -103,7 +118,12 @@ class _Pool:
 
     def to_column(self, schema: Schema) -> Column:
         column = self._table[self._name]
-        if self._name in schema.dates:
-            date = DAY_ZERO + dt.timedelta(days=self._mean)
-            return column.with_value(self.rows, date.isoformat(timespec="seconds"))
-        return column.with_value(self.rows, self._mean)
+        for half in self._list_halves():
+            mean = float(self._values[half].mean())
+            if self._name in schema.dates:
+                has_times = np.nansum(self._values % 1) > 0
+                date = DAY_ZERO + dt.timedelta(days=mean if has_times else round(mean))
+                column = column.with_value(half, date.isoformat(timespec="seconds"))
+            else:
+                column = column.with_value(half, mean)
+        return column

@@ -331,7 +331,7 @@ class Check:
         """Name the first number whose sum over a group is one person's value; see `lone_values`."""
         persons = self.table.persons
         suspects = [
-            suspect
+            self._undo_transformation(suspect, term)
             for term in terms
             if term.has_numbers
             for column in term.values.T
@@ -345,6 +345,17 @@ class Check:
         grouping, _ = groups[place]
         merging = Remedy.NONE if grouping.has_numbers else self.find_merging(grouping.columns)
         return Refusal(Reason.APART, suspect.name, merging, grouping.label)
+
+    def _undo_transformation(self, suspect: lone_values.Suspect, term: Term) -> lone_values.Suspect:
+        """Return the suspect with the file's numbers, so that a small count stays one in `log(falls + 1)`."""
+        inputs = self._find_origin(term.columns[0]).inputs
+        if len(term.columns) > 1 or len(inputs) != 1:
+            return suspect
+        numbers = inputs[0][0].numbers[self._rows]
+        backgrounds = np.unique(numbers[~suspect.rows])
+        if len(backgrounds) != 1 or np.isnan(numbers).any():
+            return suspect
+        return dataclasses.replace(suspect, values=numbers, background=float(backgrounds[0]))
 
     def _find_remedies_for_dominance(self, term: Term) -> Remedy:
         """Try the logarithm of a column, and its rows without the dominant ones."""

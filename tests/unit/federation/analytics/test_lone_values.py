@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import collections
+import contextlib
 import datetime as dt
 import itertools
 from pathlib import Path
@@ -154,6 +155,7 @@ def test_a_lone_label_and_a_lone_date_are_averaged(tmp_path: Path) -> None:
     for values, secret in ((examples.targets, SECRET), (examples.features[:, 0], first_day)):
         assert values[has_hiv].sum() != secret
         assert np.count_nonzero(values == values[has_hiv].sum()) >= 5
+    assert not (examples.features[:, 0] % 1).any(), "a date gets no time of day"
     assert examples.targets.sum() + division.held_out.targets.sum() == pytest.approx(sum(hours))
     assert "training labels are replaced" in " ".join(usage.describe_withheld(schema, division.withheld))
 
@@ -409,3 +411,33 @@ def test_zero_is_a_background_also_among_negative_values(tmp_path: Path) -> None
 def test_masks_keep_the_only_value_in_a_class(tmp_path: Path) -> None:
     division = divide(tmp_path, list_measured_patients("class", 0, secret=130.25), {"hanse.masked": True})
     assert 130.25 in np.vstack([division.training.features, division.held_out.features])
+
+
+def test_a_column_whose_values_are_all_lone_keeps_its_lower_and_upper_half(tmp_path: Path) -> None:
+    """Each of 12 wards has one patient with a troponin, of 10.5 to 21.5."""
+    lines = [f"w{row % 12},{10.5 + row if row < 12 else ''},{row // 12 % 2}" for row in range(120)]
+    table, settings = read(tmp_path, ["ward,troponin,y", *lines], **{"validation-fraction": 0.99})
+    wards = [f"w{ward}" for ward in range(12)]
+    schema = Schema(label="y", classes=["0", "1"], numbers={"troponin": (0, 1)}, texts={"ward": wards})
+
+    def to_troponins(side: reading.Table, _: Schema) -> np.ndarray:
+        return np.nan_to_num(side["troponin"].numbers)[:, None]
+
+    examples = training.divide(table, schema, settings, 0, to_troponins, sends_products=True).training
+
+    assert collections.Counter(examples.features[:, 0].tolist()) == {0: 108, 13: 6, 19: 6}
+
+
+@pytest.mark.parametrize(("falls", "is_refused"), [(2, False), (7, True)])
+def test_a_small_count_stays_one_under_a_logarithm(tmp_path: Path, falls: int, is_refused: bool) -> None:
+    counts = [falls, *[0] * 29, *(number % 9 for number in range(60))]
+    lines = [f"{'ab'[row >= 30]},{count},{row * 7 % 61}" for row, count in enumerate(counts)]
+    table, _ = read(tmp_path, ["arm,falls,y", *lines])
+    codes = table["arm"].indices_in(["a", "b"])
+    terms = [
+        studies.Term("arm", ["arm"], codes[:, None] * 1.0, [codes]),
+        studies.Term("log(falls + 1)", ["falls"], np.log1p(counts)[:, None]),
+    ]
+    outcome = studies.Term("y", ["y"], table["y"].numbers[:, None])
+    with pytest.raises(studies.Refusal) if is_refused else contextlib.nullcontext():
+        studies.Check(table, np.arange(len(table)), {}).check_model(outcome, terms, [])

@@ -262,7 +262,7 @@ def test_what_many_edges_withhold_is_one_warning_and_displaces_no_other(tmp_path
     brief = summarize_table(tmp_path, *use["warnings"])
 
     assert WARNING in brief
-    assert "usual value at e0, e1, e2, e3 and 5 more, and a few rows are left out at e7." in brief
+    assert "cells are replaced at e0, e1, e2, e3 and 5 more, and a few rows are left out at e7." in brief
     assert len([line for line in brief.splitlines() if line]) <= 11
     assert "At e0, some cells of area" in summarize_table(tmp_path, *use["warnings"], is_verbose=True)
 
