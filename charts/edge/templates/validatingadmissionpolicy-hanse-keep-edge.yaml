@@ -80,8 +80,8 @@ spec:
 
       request.?options.?fieldManager.orValue("") in ["hanse", "hanse-cli", "kubectl-annotate", "kubectl-edit", "kubectl-patch"]'
     message: this would overwrite the approvals and rejections in the hanse.dev/approvals annotation; omit that
-      annotation from the manifest, and use kubectl apply instead of kubectl replace or Argo CD's Replace=true.
-      To discard them, annotate the policy with hanse.dev/may-delete=true
+      annotation from the manifest, and use kubectl apply --server-side instead of kubectl replace or Argo CD's
+      Replace=true. To discard them, or to restore those of a backup, annotate the policy with hanse.dev/may-delete=true
     reason: Forbidden
   - expression: '!variables.guardsDecisions || request.operation != "DELETE" ||
 
@@ -89,5 +89,5 @@ spec:
       != ""'
     message: this would delete a rejection, so that a rule with automatic approval could run the rejected code;
       change the policy with kubectl apply, or stop all trainings with hanse policy stop --all. To discard the rejection,
-      annotate the policy with hanse.dev/may-delete=true
+      annotate the policy with hanse.dev/may-delete=true. If you are uninstalling the agent, repeat the command
     reason: Forbidden

@@ -110,10 +110,6 @@ LATE_COPY = Findings(
     stopped_copies=1,
 )
 
-FILTERED_AGAIN = Findings(
-    cause=replies.Cause.RULE_CHANGED, sentence="the rule has become stricter, so the reply is filtered again"
-)
-
 WITHDRAWN = Findings(
     cause=replies.Cause.WITHDRAWN, sentence="the hub withdrew its message before a reply left"
 )

@@ -1,12 +1,14 @@
-"""Decides what becomes of a stored reply whose route has changed. Pure.
+"""Decides whether a stored reply may leave after its route has changed. Pure.
 
 The hub learns the outcome, so it follows from the two routes and the hub's message, and never from the
 reply's values. A change to a field that this module does not know keeps the reply from leaving.
+
+A reply is never filtered again. A second rounding would change its values, and an owner's new filter would
+not see those that the first pass has clipped.
 """
 
 from __future__ import annotations
 
-import enum
 import fractions
 
 from edge_agent.gate import routes
@@ -51,14 +53,10 @@ _KNOWN_IN_RELEASE = {
 }
 
 
-class Fate(enum.Enum):
-    LEAVES = enum.auto()
-    IS_FILTERED_AGAIN = enum.auto()
-    STAYS = enum.auto()
-
-
-def decide(old: routes.Route, new: routes.Route, entry: spools.Entry, message: codec.OutgoingMessage) -> Fate:
-    """Return the fate of the reply to `message`, which was built under `old`."""
+def may_leave(
+    old: routes.Route, new: routes.Route, entry: spools.Entry, message: codec.OutgoingMessage
+) -> bool:
+    """Whether `new` allows the reply to `message`, which was built under `old`."""
     before, after = old.release, new.release
     assert before is not None
     assert after is not None
@@ -72,15 +70,14 @@ def decide(old: routes.Route, new: routes.Route, entry: spools.Entry, message: c
         or (before.minimum_examples or 0) < (after.minimum_examples or 0)  # the app's own count is gone
         or (new.examples or 0) < (after.minimum_examples or min(old.examples or 0, 1))
     ):
-        return Fate.STAYS
+        return False
     if not entry.count:  # a step of secure aggregation, which has no values of the app
-        return Fate.LEAVES
-    is_covered = entry.count <= min(after.maximum_replies, new.approved_replies or entry.count)
-    if is_covered and _has_allowed_values(before, after, entry, message, new.masks):
-        return Fate.LEAVES
-    # The hub may have a part of a cleared reply. Noise, masks and an owner's filters must be applied once.
-    is_final = entry.is_cleared or old.privacy or old.masks or before.filters
-    return Fate.STAYS if is_final else Fate.IS_FILTERED_AGAIN
+        return True
+    return (
+        entry.count <= min(after.maximum_replies, new.approved_replies or entry.count)
+        and entry.count_in_approval <= (new.allowance or new.approved_replies or after.maximum_replies)
+        and _has_allowed_values(before, after, entry, message, new.masks)
+    )
 
 
 def _has_enough_noise(old: budget.PrivateTraining | None, new: budget.PrivateTraining | None) -> bool:

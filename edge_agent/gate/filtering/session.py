@@ -218,8 +218,10 @@ class Filtering:
         message = message_files.read(self._spool.message_path(entry))
         try:
             if strict_paths.exists(self._spool.reply_path(entry)):
-                if entry.terms not in (self._terms, self._earlier_terms):
-                    self._apply_changed_rule(entry, message)
+                if not self._may_leave(entry, message):
+                    raise replies.Refused(
+                        "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
+                    )
             elif (draft := self._steps.answer(message)) is not None:
                 self._store(entry, draft, findings.Findings())
             else:
@@ -229,23 +231,14 @@ class Filtering:
             self._store_stopped(entry, message, error, findings.Findings())
         return message
 
-    def _apply_changed_rule(self, entry: spools.Entry, message: codec.OutgoingMessage) -> None:
-        """Keep a stored reply, or treat it as the app's, so that the app need not work twice.
-
-        Raises: replies.Refused if it must stay.
-        """
-        fate, path = rule_changes.Fate.STAYS, self._spool.reply_path(entry)
-        if entry.earlier_route:
-            earlier = routes.Route.model_validate_json(entry.earlier_route)
-            fate = rule_changes.decide(earlier, self._route, entry, message)
-        if fate is rule_changes.Fate.STAYS:
-            raise replies.Refused(
-                "the edge's owner changed the rule while the reply waited", replies.Cause.RULE_CHANGED
-            )
-        is_error = message_files.read(path).header.HasField("error")
-        if fate is rule_changes.Fate.IS_FILTERED_AGAIN and not is_error:
-            self._audit_unsent(entry, entry.findings.merge(findings.FILTERED_AGAIN))
-            path.replace(self._spool.copy_path(entry, 0))
+    def _may_leave(self, entry: spools.Entry, message: codec.OutgoingMessage) -> bool:
+        """Whether today's rule allows a stored reply."""
+        if entry.terms in (self._terms, self._earlier_terms):
+            return True
+        if not entry.earlier_route:
+            return False
+        earlier = routes.Route.model_validate_json(entry.earlier_route)
+        return rule_changes.may_leave(earlier, self._route, entry, message)
 
     def _count_in_approval(self, count: int) -> int:
         if self._route.approval is None:

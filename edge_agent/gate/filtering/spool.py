@@ -3,7 +3,7 @@
     tally.json     the open messages, and the counts that a `release` limits
     N.message      the hub's Nth message, until the hub has confirmed its reply or withdrawn it
     N.copy-K       the unfiltered reply of a copy, until N.reply exists
-    N.reply        the reply that leaves; only a stricter rule replaces it
+    N.reply        the reply that leaves; it never changes
     PEER.partial   a transfer that is arriving
 
 Messages are counted when they arrive, so no count depends on what the app does.

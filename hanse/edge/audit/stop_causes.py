@@ -24,7 +24,7 @@ EXPLANATIONS = {
     "FilterStopped": "One of the filters in your rule refused the values. The gate's log has its text.",
     "FilterFailed": "One of the filters in your rule is missing or broken. Check the gate's image.",
     "MessageRefused": "Your rule allows no answer to this message. The hub reads the same cause.",
-    "RuleChanged": "Your rule became stricter while the reply waited. If possible, it is filtered again.",
+    "RuleChanged": "Your rule became stricter while the reply waited. Later replies follow the new rule.",
     "Withdrawn": "The hub no longer wanted the reply, as when a round ends without your edge.",
     "StepFailed": "The gate could not apply secure aggregation or noise, and sends nothing without them.",
     "GateFailed": "The gate itself had an error. Its log has the details.",

@@ -67,8 +67,8 @@ spec:
         request.?options.?fieldManager.orValue("") in ["hanse", "hanse-cli", "kubectl-annotate", "kubectl-edit", "kubectl-patch"]
       message: >-
         this would overwrite the approvals and rejections in the hanse.dev/approvals annotation; omit that annotation from
-        the manifest, and use kubectl apply instead of kubectl replace or Argo CD's Replace=true. To discard them, annotate
-        the policy with hanse.dev/may-delete=true
+        the manifest, and use kubectl apply --server-side instead of kubectl replace or Argo CD's Replace=true. To discard
+        them, or to restore those of a backup, annotate the policy with hanse.dev/may-delete=true
       reason: Forbidden
     # Without its approvals, a training waits. Without a rejection, another rule could run the code. `hanse leave --purge`
     # passes the uid, while kubectl and GitOps tools delete by name.
@@ -78,7 +78,7 @@ spec:
       message: >-
         this would delete a rejection, so that a rule with automatic approval could run the rejected code; change the policy
         with kubectl apply, or stop all trainings with hanse policy stop --all. To discard the rejection, annotate the policy
-        with hanse.dev/may-delete=true
+        with hanse.dev/may-delete=true. If you are uninstalling the agent, repeat the command
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -82,6 +82,7 @@ def test_decisions_outlast_a_replaced_policy(
         assert not refusal("delete", "edgepolicy/approves"), "an owner can always take back what is allowed"
         assert not refusal("annotate", "edgepolicy/discarded", "hanse.dev/may-delete=true")
         assert not refusal("replace", "--dry-run=server", manifest=policy("discarded"))
+        assert not refusal("apply", manifest=policy("discarded", "Approved", "Rejected")), "a backup returns"
         assert not refusal("delete", "edgepolicy/discarded")
         purged = cluster.hanse("leave", "--purge", "--yes", "-n", NAMESPACE)
         assert "edgepolicy/purged" in purged.stdout, purged.output

@@ -413,34 +413,6 @@ async def test_a_sent_reply_keeps_its_bytes_under_each_rule_that_allows_it(tmp_p
     assert content_of(released)["arrays"]["bias"].numpy() == pytest.approx([57**-0.5] * 2)
 
 
-@pytest.mark.parametrize("fails", [False, True])
-async def test_a_waiting_reply_passes_a_stricter_rule_without_the_app(
-    tmp_path: pathlib.Path, fails: bool
-) -> None:
-    async with running(tmp_path) as edge:
-        await edge.stop()  # the first start would wait for a tick too
-        edge.publish(metrics="EachRound", reply_interval_seconds=3600)
-        await edge.start()
-        await edge.hub.send(message("m1", MODEL))
-        await edge.client.receive()
-        await edge.client.send(reply("m1", records({} if fails else TRAINED, loss=0.26, accuracy=0.5)))
-        await waiting.until_async(lambda: list(edge.spool.glob("*.reply")))
-        await edge.stop()
-        edge.publish(
-            arrays=["bias"], clip_norm="1", metrics="EachRound", metric_names=["loss"], metric_decimals=1
-        )
-        await edge.start()
-        released = await edge.hub.receive()
-    if fails:
-        assert released.header.error.is_withheld, "the hub may repeat its message, as after any failure"
-        return
-    arrays, metrics = content_of(released)["arrays"], content_of(released)["metrics"]
-    assert not arrays["weights"].numpy().any() and arrays["bias"].numpy() == pytest.approx([0.5**0.5] * 2)
-    assert dict(metrics) == {"loss": 0.3, "num-examples": filtered_edge.EXAMPLES}
-    stopped, sent = audited(edge)
-    assert (stopped.kind, stopped.reason, sent.kind) == ("Stopped", "RuleChanged", "Sent")
-
-
 @pytest.mark.parametrize(("examples", "leaves"), [(39, True), (38, False), (None, False)])
 async def test_a_stored_reply_leaves_after_the_examples_were_corrected(
     tmp_path: pathlib.Path, examples: int | None, leaves: bool

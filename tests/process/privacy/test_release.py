@@ -143,7 +143,7 @@ async def test_rules_that_change_while_replies_wait_lose_no_round(tmp_path: Path
 
         await filter_in(1, seconds=0)
         await change_after(2)
-        await change_after(3, clipNorm="1000000")
+        await change_after(3, metricDecimals=6)
         await change_after(4, minimumExamples=1)  # the gate no longer has the app's own count
         failed = await federation.failed()
         assert failed["round"]["current"] == 4 and "changed the rule" in json.dumps(failed["conditions"])

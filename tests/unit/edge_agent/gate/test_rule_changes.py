@@ -15,7 +15,7 @@ from federation.api.owner_rules.release import Release
 from federation.policy.members import Masks
 from tests.fakes import filtered_edge
 
-LEAVES, IS_FILTERED_AGAIN, STAYS = rule_changes.Fate
+LEAVES, STAYS = True, False
 
 RELEASE = {
     "arrays": ["w*"],
@@ -46,11 +46,11 @@ def private(allowance: float = 0.1, clip_norm: float = 1, persons: int | None = 
     )
 
 
-def decide(old: routes.Route, new: routes.Route, kind: str = "train", **entry: Any) -> rule_changes.Fate:
+def decide(old: routes.Route, new: routes.Route, kind: str = "train", **entry: Any) -> bool:
     """The message is the fifth, and its allowed array has 24 bytes."""
     message = filtered_edge.message("m", {"weights": np.zeros(3), "bias": np.zeros(1)}, kind)
     stored = spool.Entry(**{"message_id": "m", "number": 5, "count": 5} | entry)
-    return rule_changes.decide(old, new, stored, message)
+    return rule_changes.may_leave(old, new, stored, message)
 
 
 @pytest.mark.parametrize(
@@ -86,23 +86,28 @@ def test_a_reply_leaves_if_the_new_rule_allows_all_that_it_can_contain(new: rout
         route({"filters": [{"name": "cap"}]}),
     ],
 )
-def test_a_reply_never_leaves_unchanged_under_a_stricter_rule(new: routes.Route) -> None:
-    assert decide(route(), new) is IS_FILTERED_AGAIN
-    assert decide(route(), new, is_cleared=True) is STAYS
+def test_a_reply_never_leaves_under_a_stricter_rule(new: routes.Route) -> None:
+    assert decide(route(), new) is STAYS
     for protection in ({"masks": MASKS}, {"privacy": private()}):
         assert decide(route(**protection), new.model_copy(update=protection)) is STAYS
 
 
 @pytest.mark.parametrize("limit", ["clip_norm", "round_to"])
 def test_an_added_limit_of_arrays_concerns_only_replies_with_arrays(limit: str) -> None:
-    assert decide(route({limit: None}), route()) is IS_FILTERED_AGAIN
+    assert decide(route({limit: None}), route()) is STAYS
     assert decide(route({limit: None}), route(), "evaluate") is LEAVES
+
+
+@pytest.mark.parametrize("field", ["allowance", "approved_replies"])
+def test_a_reply_stays_beyond_what_the_approval_now_covers_for_all_runs(field: str) -> None:
+    assert decide(route(), route(**{field: 21}), count_in_approval=21) is LEAVES
+    assert decide(route(), route(**{field: 20}), count_in_approval=21) is STAYS
 
 
 def test_fewer_metrics_concern_only_the_rounds_in_which_they_left() -> None:
     old, new = route({"metrics": "LastRound"}), route({"metrics": "Never", "metric_decimals": 0})
     assert decide(old, new) is LEAVES
-    assert decide(old, new, is_last_round=True) is IS_FILTERED_AGAIN
+    assert decide(old, new, is_last_round=True) is STAYS
 
 
 def test_an_owners_filters_run_once_and_in_their_order() -> None:
@@ -124,7 +129,7 @@ def test_an_owners_filters_run_once_and_in_their_order() -> None:
         route(privacy=private()),
     ],
 )
-def test_a_reply_stays_if_no_filter_can_meet_the_change(new: routes.Route) -> None:
+def test_a_reply_stays_if_its_origin_or_protection_has_changed(new: routes.Route) -> None:
     assert decide(route(), new) is STAYS
 
 
@@ -141,7 +146,7 @@ def test_a_reply_stays_if_no_filter_can_meet_the_change(new: routes.Route) -> No
         (None, STAYS),
     ],
 )
-def test_a_private_reply_leaves_only_with_enough_noise(privacy: Any, fate: rule_changes.Fate) -> None:
+def test_a_private_reply_leaves_only_with_enough_noise(privacy: Any, fate: bool) -> None:
     assert decide(route(privacy=private()), route(rule="renamed", privacy=privacy)) is fate
 
 
@@ -163,7 +168,7 @@ def test_a_trainers_reply_leaves_after_its_count_was_corrected() -> None:
     ],
 )
 def test_a_masked_reply_or_step_leaves_only_for_members_that_are_still_known(
-    old: Masks, new: Masks | None, fate: rule_changes.Fate, count: int
+    old: Masks, new: Masks | None, fate: bool, count: int
 ) -> None:
     kind = "train" if count else "masks"
     assert decide(route(masks=old), route(masks=new), kind, count=count) is fate
