@@ -384,13 +384,18 @@ async def test_each_transfer_resumes_at_its_offset_after_a_restart(tmp_path: pat
     assert audit.count(hashlib.sha256(b"".join(released.chunks())).hexdigest()) == 1
 
 
-async def test_a_stored_reply_does_not_leave_under_another_rule(tmp_path: pathlib.Path) -> None:
+@pytest.mark.parametrize("knows_earlier_rule", [True, False])
+async def test_a_stored_reply_does_not_leave_under_another_rule(
+    tmp_path: pathlib.Path, knows_earlier_rule: bool
+) -> None:
     async with running(tmp_path) as edge:
         await edge.hub.send(message("m1", MODEL))
         await edge.client.receive()
         await edge.client.send(reply("m1", records(TRAINED)))
         await edge.hub.until("begin")
         await edge.stop()
+        if not knows_earlier_rule:
+            edge.spool.with_name("last-filtered-route.json").unlink()
         edge.publish(arrays=["bias"])
         await edge.start()
         assert "changed the rule" in (await edge.hub.receive()).header.error.reason

@@ -178,3 +178,18 @@ def test_masks_without_an_egress_policy_allow_any_metric_but_no_other_settings()
     old = route({"metric_names": ["auc"]}, masks=Masks())
     assert decide(old, route(masks=Masks(has_all_metrics=True))) is LEAVES
     assert decide(old, old.model_copy(update={"run_config": "{}"})) is STAYS
+    assert (
+        decide(route(masks=Masks(has_all_metrics=True)), route(masks=Masks(has_all_metrics=True))) is LEAVES
+    )
+    assert decide(old, route({"metrics": "Never"}, masks=Masks(has_all_metrics=True))) is STAYS
+
+
+@pytest.mark.parametrize(
+    ("old_examples", "minimum", "new_examples", "fate"),
+    [(None, None, None, LEAVES), (40, None, 1, LEAVES), (40, 1, 40, STAYS)],
+)
+def test_a_rule_without_a_minimum_needs_one_example_at_most(
+    old_examples, minimum, new_examples, fate
+) -> None:
+    old = route({"minimum_examples": None}, examples=old_examples)
+    assert decide(old, route({"minimum_examples": minimum}, examples=new_examples)) is fate

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import collections
-import contextlib
 import datetime as dt
 import itertools
 from pathlib import Path
@@ -12,7 +11,7 @@ import numpy as np
 import pytest
 
 from federation.analytics import reading
-from federation.analytics.disclosure import studies, training
+from federation.analytics.disclosure import lone_values, studies, training
 from federation.analytics.settings import Settings
 from federation.analytics.training import usage
 from federation.analytics.training.schema import Schema
@@ -156,6 +155,7 @@ def test_a_lone_label_and_a_lone_date_are_averaged(tmp_path: Path) -> None:
         assert values[has_hiv].sum() != secret
         assert np.count_nonzero(values == values[has_hiv].sum()) >= 5
     assert not (examples.features[:, 0] % 1).any(), "a date gets no time of day"
+    assert first_day - 40 < examples.features[has_hiv, 0].sum() < first_day
     assert examples.targets.sum() + division.held_out.targets.sum() == pytest.approx(sum(hours))
     assert "training labels are replaced" in " ".join(usage.describe_withheld(schema, division.withheld))
 
@@ -428,16 +428,59 @@ def test_a_column_whose_values_are_all_lone_keeps_its_lower_and_upper_half(tmp_p
     assert collections.Counter(examples.features[:, 0].tolist()) == {0: 108, 13: 6, 19: 6}
 
 
-@pytest.mark.parametrize(("falls", "is_refused"), [(2, False), (7, True)])
-def test_a_small_count_stays_one_under_a_logarithm(tmp_path: Path, falls: int, is_refused: bool) -> None:
-    counts = [falls, *[0] * 29, *(number % 9 for number in range(60))]
+def refuses_falls(directory: Path, counts: list, values: np.ndarray, columns: list[str], **origins) -> bool:
+    """Judge a term with these values. The first 30 patients form an arm."""
     lines = [f"{'ab'[row >= 30]},{count},{row * 7 % 61}" for row, count in enumerate(counts)]
-    table, _ = read(tmp_path, ["arm,falls,y", *lines])
+    table, _ = read(directory, ["arm,falls,y", *lines])
     codes = table["arm"].indices_in(["a", "b"])
-    terms = [
-        studies.Term("arm", ["arm"], codes[:, None] * 1.0, [codes]),
-        studies.Term("log(falls + 1)", ["falls"], np.log1p(counts)[:, None]),
-    ]
+    arm = studies.Term("arm", ["arm"], codes[:, None] * 1.0, [codes])
     outcome = studies.Term("y", ["y"], table["y"].numbers[:, None])
-    with pytest.raises(studies.Refusal) if is_refused else contextlib.nullcontext():
-        studies.Check(table, np.arange(len(table)), {}).check_model(outcome, terms, [])
+    derived = {
+        name: studies.Origin.combine([studies.Origin.of_file(table, column) for column in inputs], [])
+        for name, inputs in origins.items()
+    }
+    check = studies.Check(table, np.arange(len(table)), derived)
+    try:
+        check.check_model(outcome, [arm, studies.Term("term", columns, values[:, None])], [])
+    except studies.Refusal as refusal:
+        return refusal.grouping == "arm" or pytest.fail(f"it has another cause: {refusal.reason}")
+    return False
+
+
+def list_falls(first: int, floor: int = 0) -> list[int]:
+    return [floor + falls for falls in (first, *[0] * 29, *(number % 9 for number in range(60)))]
+
+
+@pytest.mark.parametrize("floor", [0, 10])
+@pytest.mark.parametrize(("falls", "is_refused"), [(2, False), (7, True)])
+def test_a_small_count_stays_one_under_a_logarithm(tmp_path: Path, falls, is_refused, floor) -> None:
+    counts = list_falls(falls, floor)
+    assert refuses_falls(tmp_path, counts, np.log1p(counts), ["falls"]) == is_refused
+
+
+def test_a_small_count_times_a_measurement_shows_that_measurement(tmp_path: Path) -> None:
+    counts = list_falls(2)
+    products = np.array(counts) * np.linspace(70.3, 80, len(counts))
+    assert refuses_falls(tmp_path, counts, products, ["falls", "y"])
+    assert refuses_falls(tmp_path, counts, products, ["product"], product=["falls", "y"])
+
+
+def test_an_excess_over_a_threshold_is_no_small_count(tmp_path: Path) -> None:
+    """The others in the arm have 0 to 3, which the term does not tell apart."""
+    counts = [4, *(number % 4 for number in range(29)), *(number % 9 for number in range(60))]
+    assert refuses_falls(tmp_path, counts, np.maximum(np.array(counts) - 3, 0) * 7.5, ["falls"])
+
+
+def test_a_score_with_five_levels_defines_the_groups_of_both_ends(tmp_path: Path) -> None:
+    table, _ = read(tmp_path, ["score", *"1" * 3, *"2345" * 2])
+    scores = np.append(table["score"].numbers[:-1], np.nan)
+    groups = {"".join(map(str, group * 1)) for group in lone_values.group_by_number(scores, table.persons)}
+    assert {"00011111110", "11111101110", "00000000001"} <= groups
+
+
+def test_a_lone_value_is_found_at_the_start_of_a_long_table(tmp_path: Path) -> None:
+    table, _ = read(tmp_path, ["age", *(str(row % 70) for row in range(50_001))])
+    values = np.append(SECRET, np.full(50_000, np.nan))
+    suspects = lone_values.list_suspects("troponin", values, table.persons)
+    ((_, _, rows),) = lone_values.find(suspects, [np.ones(50_001, bool)], table.persons)
+    assert np.flatnonzero(rows).tolist() == [0]

@@ -99,3 +99,11 @@ async def test_empty_files_can_fill_a_disk_too(edge: Edge) -> None:
     for number in range(175, 190):
         (edge.disk / "app" / str(number)).touch()
     assert await edge.list_stopped() == ["app"]
+
+
+async def test_a_large_state_that_was_written_earlier_does_not_count_as_growth(edge: Edge) -> None:
+    (edge.disk / "foreign").mkdir()
+    await edge.start("app")
+    assert await edge.write("app", 60) == []
+    assert await edge.write("foreign", 31) == []
+    assert await edge.write("app", 3) == []
