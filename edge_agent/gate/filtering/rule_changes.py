@@ -48,8 +48,9 @@ _KNOWN_IN_RELEASE = {
     *("metrics", "metric_names", "each_round_metrics", "integer_metrics", "metric_decimals"),
     *("clip_norm", "integer_clip_norm", "round_to", "filters"),
     "epsilon",  # it is in the route's privacy
-    *("reply_interval_seconds", "reply_deadline_seconds"),  # the reply waits for a tick of the new grid
-    *("limits_from", "metric_record"),  # they limit nothing
+    "reply_deadline_seconds",  # `may_leave` compares it
+    "reply_interval_seconds",  # the reply waits for a tick of the new grid
+    "limits_from",  # it limits nothing
 }
 
 
@@ -67,6 +68,7 @@ def may_leave(
         or not _has_enough_noise(old.privacy, new.privacy)
         or not _has_enough_masks(old.masks, new.masks)
         or (new.masks is not None and old.run_config != new.run_config)
+        or before.reply_deadline_seconds > after.reply_deadline_seconds
         or (before.minimum_examples or 0) < (after.minimum_examples or 0)  # the app's own count is gone
         or (new.examples or 0) < (after.minimum_examples or min(old.examples or 0, 1))
     ):

@@ -62,7 +62,7 @@ def decide(old: routes.Route, new: routes.Route, kind: str = "train", **entry: A
         route({"arrays": ["weights"], "maximum_array_bytes": "24", "maximum_replies": 5}),
         route({"clip_norm": "10", "integer_clip_norm": "10", "round_to": "0.1", "minimum_examples": 9}),
         route(dict.fromkeys(("clip_norm", "integer_clip_norm", "round_to", "minimum_examples"))),
-        route({"reply_interval_seconds": 60, "reply_deadline_seconds": 50, "integer_metrics": ["steps"]}),
+        route({"reply_interval_seconds": 60, "reply_deadline_seconds": 7200, "integer_metrics": ["steps"]}),
     ],
 )
 def test_a_reply_leaves_if_the_new_rule_allows_all_that_it_can_contain(new: routes.Route) -> None:
@@ -80,6 +80,8 @@ def test_a_reply_leaves_if_the_new_rule_allows_all_that_it_can_contain(new: rout
         route({"metric_names": ["loss"]}),
         route({"integer_metrics": ["loss"]}),
         route({"metric_decimals": 3}),
+        route({"metric_record": "scores"}),
+        route({"reply_deadline_seconds": 50}),
         route({"clip_norm": "1.9"}),
         route({"integer_clip_norm": "1.9"}),
         route({"round_to": "0.2"}),
