@@ -32,7 +32,8 @@ def test_edges_with_different_rules_train_together_and_an_error_stays_at_its_edg
         policy["spec"]["rules"][0]["release"] = release | {"replyIntervalSeconds": 1}
         file.write_text(yaml.safe_dump(policy))
     training, app = example / "training.yaml", example / "app" / "heart" / "client_app.py"
-    training.write_text(training.read_text().replace("rounds: 20", "rounds: 4"))
+    with_dropouts = training.read_text().replace("  round:\n", '  round:\n    minimumFraction: "0.5"\n')
+    training.write_text(with_dropouts.replace("rounds: 20", "rounds: 4"))
     fault = "    if 'zurich.csv' in path:\n        raise ValueError('lovelace'.upper())\n"
     app.write_text(app.read_text().replace("    train, held_out =", fault + "    train, held_out ="))
 

@@ -79,7 +79,8 @@ def test_the_model_has_the_charged_noise_despite_a_crash(tmp_path: Path, has_cop
         assert running.complete(tmp_path / "second", *words, module="hanse.cli.main").process.returncode == 0
         steps = (scenario / "handout/owners/edge-1.yaml").read_text().replace("\n# ", " ")
         assert "add --share-noise" in steps and f"epsilon {EPSILON} per person becomes" in steps
-        assert "- accuracy" in steps and "noise: Shared" not in steps
+        assert "limitsFrom: Approval" in steps and "noise: Shared" not in steps
+        assert "metricNames:\n    - accuracy\n" in (scenario / "handout/training.yaml").read_text()
     weights = safetensors.load_file(run.report["model"]["path"])["weights"]
     of_one_sum = 2 * 0.1 * math.sqrt(ROUNDS / (0.9 * accountant.compute_cost(EPSILON, 1e-5)))
     variance = 2 / PERSONS**2 + 1 / 2**2 if has_copies else 1 / PERSONS**2
