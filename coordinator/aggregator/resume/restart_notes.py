@@ -23,8 +23,8 @@ SHOWN_ITEMS = 5
 """How many variables or files one sentence lists."""
 
 _REPEATED_WORK = (
-    "A retry asked again for a reply that had been stopped or discarded. If the ClientApp keeps state, it "
-    "may have done that step twice, and the model may differ."
+    "An edge was asked again for a reply that had been stopped or discarded. If the ClientApp keeps state, "
+    "it may have done that step twice, and the model may differ."
 )
 _NAME_CHARACTERS = 160
 _ITEM_CHARACTERS = 800
