@@ -20,6 +20,7 @@ from pathlib import Path
 
 from tests.bench import credentials, processes
 from tests.bench.hanse import APP, BenchError, no_op_config
+from tests.fakes import ports
 
 START_SECONDS = 90.0
 SERVER, SUBMISSION = "server", "run"
@@ -60,7 +61,7 @@ def deploy(
 
     through: takes the server's port, and returns the port to which one node connects. Raises: BenchError.
     """
-    directory, port = group.directory, free_port()
+    directory, port = group.directory, ports.reserve()
     credentials.Authority().loopback_files(directory)
     authority = str(directory / "ca.crt")
     (directory / "home" / "config.toml").write_text(
@@ -77,7 +78,7 @@ def deploy(
     for number in (1, 2):
         link = ["--superlink", f"localhost:{through(port)}", "--root-certificates", authority]
         group.start(
-            f"supernode-{number}", [tool("flower-supernode"), *link, "--port", str(free_port()), *tls]
+            f"supernode-{number}", [tool("flower-supernode"), *link, "--port", str(ports.reserve()), *tls]
         )
     config = " ".join(f"{name}={json.dumps(value)}" for name, value in run_config.items())
     run = [tool("flwr"), "run", str(directory / "app"), "bench", "--stream", "--run-config", config]
@@ -168,13 +169,6 @@ def tool(name: str) -> str:
     if not path.exists():
         raise BenchError(f"{name} is not installed beside {sys.executable}; run `make bench`")
     return str(path)
-
-
-def free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        port: int = probe.getsockname()[1]
-        return port
 
 
 def _listens(port: int, authority: str) -> bool:

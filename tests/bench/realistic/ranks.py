@@ -14,8 +14,9 @@ from collections.abc import Callable
 from pathlib import Path
 
 from federation.system import library_settings, operating_system
-from tests.bench import figures, hanse, machine, parts, processes, stock
+from tests.bench import figures, hanse, machine, parts, processes
 from tests.bench.realistic import systems
+from tests.fakes import ports
 
 RANKS = 2
 TRAINING_SECONDS = 10
@@ -47,7 +48,7 @@ def _start_hanse(group: processes.Group, workload: systems.Workload) -> None:
 
 def _start_torchrun(group: processes.Group, workload: systems.Workload) -> None:
     launcher = [sys.executable, "-m", "torch.distributed.run", f"--nproc-per-node={RANKS}"]
-    address = ["--master-addr=127.0.0.1", f"--master-port={stock.free_port()}"]
+    address = ["--master-addr=127.0.0.1", f"--master-port={ports.reserve()}"]
     script = [str(systems.APPS / "torchrun_loop.py"), json.dumps(workload.run_config)]
     group.start("run", [*launcher, *address, *script], {"PYTHONPATH": str(systems.APPS / "flower")})
 

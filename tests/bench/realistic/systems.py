@@ -17,6 +17,7 @@ from hanse.simulation.local import scenario
 from tests.bench import hanse, processes, stock
 from tests.bench.realistic import lines
 from tests.chaos import federation as chaos
+from tests.fakes import ports
 
 APPS = Path(__file__).resolve().parent / "apps"
 SERVER, SUBMISSION = stock.SERVER, stock.SUBMISSION
@@ -91,7 +92,7 @@ def start_flower(group: processes.Group, workload: Workload, network: lines.Line
 
 def start_nvflare(group: processes.Group, workload: Workload, network: lines.Lines) -> None:
     """A provisioned project with mutual TLS. A server with the name localhost listens on loopback."""
-    directory, port = group.directory, stock.free_port()
+    directory, port = group.directory, ports.reserve()
     sites: list[dict[str, object]] = [
         {
             "name": site,
