@@ -40,5 +40,5 @@ def merge_warnings(warnings: Sequence[str]) -> list[str]:
             merged += [match[0] for match in matches]
     if len(merged) < 2:
         return list(warnings)
-    others = [warning for warning in warnings if warning not in merged]
-    return [*others, f"To protect persons, {', and '.join(changes)}. The report has the details."]
+    unmerged = [warning for warning in warnings if warning not in merged]
+    return [*unmerged, f"To protect persons, {', and '.join(changes)}. The report has the details."]

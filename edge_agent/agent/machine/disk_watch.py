@@ -98,11 +98,11 @@ class DiskWatch:
 
     async def add(self, assignment: assignments.Checked, directories: Iterable[pathlib.Path]) -> None:
         """Watch a client that is about to start. Raises: OSError."""
-        known = self._find(assignment)
-        earlier = {(gauge.directory, gauge.unit): gauge for gauge in known.gauges} if known else {}
+        watched = self._find(assignment) or _Client(assignment, [])
+        earlier = {(gauge.directory, gauge.unit): gauge for gauge in watched.gauges}
         places = [(directory, unit) for directory in directories for unit in _Unit]
         gauges = [earlier.get(place) or await asyncio.to_thread(_Gauge, *place) for place in places]
-        self._clients[_make_name(assignment)] = _Client(assignment, gauges, known.checking if known else None)
+        self._clients[_make_name(assignment)] = _Client(assignment, gauges, watched.checking)
 
     def forget(self, assignment: assignments.Checked) -> None:
         self._clients.pop(_make_name(assignment), None)
